@@ -41,8 +41,15 @@ class ImagePool(nn.Module):
         buffer, version, value = self._host_copy
         return value if buffer is self.filled and version == buffer._version else int(self.filled)
 
-    @torch.no_grad()
     def forward(self, fake: Tensor) -> Tensor:
+        exchange = self._exchange
+        # Each fill level would be compiled anew. A decorator would make every import slow.
+        if torch.compiler.is_compiling():
+            exchange = torch.compiler.disable(exchange)
+        return exchange(fake)
+
+    @torch.no_grad()
+    def _exchange(self, fake: Tensor) -> Tensor:
         batch, size = len(fake), len(self.pool)
         filled = self._num_filled()
         if batch > size:

@@ -36,7 +36,8 @@ UNSUPPORTED_KEYS = {
     "activation_checkpointing": "Set train.checkpointing",
     "default_scope": "Remove it; our registries have no scopes",
     "model_wrapper_cfg": "Of its settings, find_unused_parameters works at the top level",
-    **dict.fromkeys(("env_cfg", "log_processor", "log_level", "experiment_name"), "Remove it"),
+    "env_cfg": "Remove it; train.cudnn_benchmark replaces its cudnn_benchmark",
+    **dict.fromkeys(("log_processor", "log_level", "experiment_name"), "Remove it"),
     **dict.fromkeys(("data_preprocessor", "efficient_conv_bn_eval", "runner_type"), "Remove it"),
 }
 OPTIM_WRAPPER_KEYS = ("type", "optimizer", "paramwise_cfg", "clip_grad", "dtype")

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Annotated, Any, Literal
 
+from registry._compat.pickles import opens_old_pickles
 from registry._compat.signatures import accepts_old_names
 from registry.config.runner_keys import (
     RUNNER_KEYS,
@@ -72,6 +73,7 @@ class Group:
 
 
 @accepts_old_names
+@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Train:
     """The ``train`` section.
@@ -112,6 +114,8 @@ class Train:
         hooks: additional hooks.
         measure_images: after training, measure the training images, so that ``predict`` can warn
             about images that are unlike them.
+        cudnn_benchmark: let cuDNN time its convolutions and take the fastest. Its choice may
+            differ between runs, and with it their rounding.
     """
 
     iterations: int
@@ -141,6 +145,7 @@ class Train:
     evaluate_every: int = 0
     hooks: Sequence[Part] = ()
     measure_images: bool = True
+    cudnn_benchmark: bool = False
 
     def __post_init__(self) -> None:
         """Raise ConfigError if micro-batches would differ in size, or options conflict."""

@@ -25,7 +25,7 @@ from torch import nn
 
 from registry.build import build_initialized, build_model
 from registry.config.sections import parse_section
-from registry.contract import Batch, map_tensors
+from registry.contract import Batch, Outputs, map_tensors
 from registry.data.feature_cache import FeatureCache, active_feature_cache, use_feature_cache
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
 from registry.data.value_ranges import check_images
@@ -37,6 +37,7 @@ from registry.field_checks import find_missing_field
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
+from registry.typecheck import is_shipped
 
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor, Metric
@@ -94,8 +95,12 @@ def score_predictors(
         with torch.no_grad():
             return {key: predict(batch) for key, predict in predictors.items()}
 
-    def predict_for_fit(batch: Batch) -> Any:
-        return _predict_landmarks(predict_all, batch) if metrics_need_fit else {}
+    def predict_for_fit(batch: Batch) -> dict[str, Any]:
+        results = _predict_landmarks(predict_all, batch) if metrics_need_fit else {}
+        return _drop_unread_maps(results, [metric for metric in metrics.values() if metric.fits])
+
+    def predict_for_test(batch: Batch) -> dict[str, Any]:
+        return _drop_unread_maps(predict_all(batch), metrics.values())
 
     settings = parse_section(cfg, "evaluate")
     if metrics_need_fit or (baselines_need_fit and datasets("fit") is not None):
@@ -108,7 +113,7 @@ def score_predictors(
                     if metric.fits:
                         metric.fit(outputs, replace(batch, source=None))
     batches = _iter_split(split, datasets, cfg, settings.max_items, device)
-    for batch, results in mapper(predict_all, batches):
+    for batch, results in mapper(predict_for_test, batches):
         for observer in observers:
             observer.update(batch)
         views = {name: metric.view(batch) for name, metric in reference_metrics.items()}
@@ -121,6 +126,21 @@ def score_predictors(
                     guess_metric = guesses.setdefault(name, copy_metric(metrics[name]))
                     update_metric(guess_metric, guess, batch, views[name], metric.guess)
     return copies
+
+
+def _drop_unread_maps(results: dict[str, Any], metrics: Iterable[Metric]) -> dict[str, Any]:
+    """Keep only the points if no metric reads more, since maps are slow to send between processes.
+
+    A user's metric may read more than it states, so it gets everything.
+    """
+    if not all(is_shipped(type(m)) and set(m.reads) == {"landmarks"} for m in metrics):
+        return results
+    reduced = dict(results)
+    for key, outputs in results.items():
+        if isinstance(outputs, Outputs) and outputs.landmarks is not None:
+            points = replace(outputs.landmarks, prob=None, descriptors=None)
+            reduced[key] = Outputs(landmarks=points)
+    return reduced
 
 
 @torch.no_grad()

@@ -7,6 +7,8 @@ import platform
 import re
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import timedelta
 from typing import Any
 
@@ -16,17 +18,20 @@ from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
 from registry.errors import ConfigError, RunError
+from registry.runtime import network
 from registry.runtime.device import check_gpu, select_device
-from registry.runtime.heartbeat import Heartbeat, shorten_error
+from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and
 # hanging processes are detected by Heartbeat.
 COLLECTIVE_TIMEOUT = timedelta(days=30)
+POLL_SECONDS = 0.02  # unlike the store's own waiting, polling lets signals through
 SLURM_PORTS = range(10_000, 29_500)  # below torch's default, and those that the system hands out
 
 
 _heartbeat: Heartbeat | None = None
+_independent_heartbeat: Heartbeat | None = None  # of processes that only leave together
 
 
 def get_heartbeat() -> Heartbeat | None:
@@ -84,8 +89,42 @@ def init_independent_ranks(launcher: str) -> tuple[int, int]:
     wait for the others.
     """
     rank_info = get_rank_info(launcher) or (0, 1)
-    os.environ.pop("TORCHELASTIC_RUN_ID", None)
+    is_torchrun = os.environ.pop("TORCHELASTIC_RUN_ID", None) is not None
+    has_store = is_torchrun and os.environ.get("TORCHELASTIC_USE_AGENT_STORE") == "True"
+    if has_store and int(os.environ.get("GROUP_WORLD_SIZE", "1")) > 1 and _heartbeat is None:
+        global _independent_heartbeat
+        _independent_heartbeat = Heartbeat(*rank_info)
+        _independent_heartbeat.end()
     return rank_info
+
+
+def wait_for_independent_ranks() -> None:
+    """Wait for the other nodes of torchrun, which would be ended five minutes after this one."""
+    if _independent_heartbeat is not None:
+        _independent_heartbeat.wait_for_peers()
+
+
+@contextmanager
+def leave_together() -> Iterator[None]:
+    """Let no process leave a block before all have done its work, however long that takes.
+
+    torchrun waits five minutes for the other nodes, and may then end them.
+    """
+    if _heartbeat is None:
+        yield
+        return
+    _heartbeat.set_stage(_heartbeat.position[0], "scoring")
+    try:
+        yield
+        dist.all_reduce(torch.zeros(1))  # a barrier on the CPU, which notices a lost process
+    except Exception as error:
+        failure = _heartbeat.diagnose(error)
+        _heartbeat.end(error)
+        if failure:
+            raise RunError(f"{failure}. {_heartbeat.resume_hint()}".strip()) from error
+        raise
+    finally:
+        _heartbeat.end()
 
 
 def init_distributed(launcher: str) -> None:
@@ -107,15 +146,25 @@ def init_distributed(launcher: str) -> None:
             raise ConfigError("--launcher mpi on several nodes: set MASTER_ADDR to the first node.")
     os.environ.setdefault("MASTER_ADDR", platform.node())
     os.environ.setdefault("MASTER_PORT", str(default_port(launcher)))
-    global _heartbeat
-    backend = "cpu:gloo,cuda:nccl" if select_device().type == "cuda" else "gloo"
+    _connect(*_meet(launcher))
+
+
+def _meet(launcher: str) -> tuple[Any, int, int]:
+    """Wait for all processes, and choose gloo's interface; return store, rank and world size."""
+    host = os.environ["MASTER_ADDR"]
+    deadline = time.monotonic() + RENDEZVOUS_TIMEOUT.total_seconds()
     try:
+        port = int(os.environ["MASTER_PORT"])
+        if int(os.environ["RANK"]):  # torch's client would try for longer than its timeout
+            network.wait_for_server(host, port, deadline)
         store, rank, world_size = next(rendezvous("env://", timeout=RENDEZVOUS_TIMEOUT))
         if launcher == "slurm":
             _check_same_job(store, rank)
+        address = network.source_address(host, port)
+        addresses = _exchange_addresses(store, address, rank, world_size, deadline)
     except RunError:
         raise
-    except (RuntimeError, ValueError) as error:
+    except (RuntimeError, ValueError, OSError) as error:
         if re.search("EADDRINUSE|address already in use", str(error), re.IGNORECASE):
             raise _port_in_use() from error
         raise RunError(
@@ -123,15 +172,52 @@ def init_distributed(launcher: str) -> None:
             f"{os.environ['MASTER_ADDR']}:{os.environ['MASTER_PORT']} ({shorten_error(error)}). "
             "Start as many as WORLD_SIZE says, with the same MASTER_ADDR and MASTER_PORT."
         ) from error
-    dist.init_process_group(
-        backend,
-        store=PrefixStore("process_group", store),
-        rank=rank,
-        world_size=world_size,
-        timeout=COLLECTIVE_TIMEOUT,
-    )
+    # gloo would listen at the address of the host's own name, which is often a loopback address
+    if interface := network.choose_interface(addresses, rank, port):
+        os.environ.setdefault("GLOO_SOCKET_IFNAME", interface)
+    return store, rank, world_size
+
+
+def _exchange_addresses(
+    store: Any, address: str, rank: int, world_size: int, deadline: float
+) -> list[str]:
+    """Return the address of every process; raise TimeoutError if one has not come in time."""
+    attempt = os.environ.get("TORCHELASTIC_RESTART_COUNT", "0")
+    keys = [f"keypoint-zoo/{attempt}/address/{peer}" for peer in range(world_size)]
+    store.set(keys[rank], address)
+    for peer, key in enumerate(keys):
+        while not store.check([key]):
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"process {peer} of {world_size} is missing")
+            time.sleep(POLL_SECONDS)
+    return [store.get(key).decode() for key in keys]
+
+
+def _connect(store: Any, rank: int, world_size: int) -> None:
+    """Make the process group. The heartbeat limits the time, as the group's own is endless."""
+    global _heartbeat
     if world_size > 1:
         _heartbeat = Heartbeat(rank, world_size)
+        _heartbeat.timeout = RENDEZVOUS_TIMEOUT.total_seconds()
+        _heartbeat.resume_hint = lambda: INTERFACE_ADVICE
+    try:
+        dist.init_process_group(
+            "cpu:gloo,cuda:nccl" if select_device().type == "cuda" else "gloo",
+            store=PrefixStore("process_group", store),
+            rank=rank,
+            world_size=world_size,
+            timeout=COLLECTIVE_TIMEOUT,
+        )
+    except RuntimeError as error:
+        if _heartbeat is not None:
+            _heartbeat.end(error)
+        raise RunError(
+            f"process {rank} of {world_size} cannot connect to the others "
+            f"({shorten_error(error)}). {INTERFACE_ADVICE}"
+        ) from error
+    if _heartbeat is not None:
+        _heartbeat.set_stage(0, "preparing")
+        _heartbeat.resume_hint = str
 
 
 def default_port(launcher: str) -> int:
@@ -153,7 +239,7 @@ def _check_same_job(store: Any, rank: int) -> None:
     if rank == 0:
         store.set("slurm_job", own)
     while not store.check(["slurm_job"]) and time.monotonic() < deadline:
-        time.sleep(0.02)  # unlike the store's own waiting, this lets signals through
+        time.sleep(POLL_SECONDS)
     if not store.check(["slurm_job"]) or store.get("slurm_job").decode() != own:
         raise _port_in_use()
 

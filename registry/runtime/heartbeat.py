@@ -23,8 +23,13 @@ GRACE_PERIOD_S = 5.0  # how long to wait for heartbeats after a connection error
 CONNECTION_ERROR = re.compile(
     "gloo|nccl|connection|broken pipe|socket|store|timed out|peer", re.IGNORECASE
 )
-# what a process does in an iteration, in this order
+INTERFACE_ADVICE = (
+    "Set GLOO_SOCKET_IFNAME on each node to the network interface that leads to the others, such "
+    "as eth0, and let the firewall pass all ports between them."
+)
+# what a process does before, in and after an iteration, in this order
 STAGES = (
+    "connecting",
     "preparing",
     "loading data",
     "forward pass",
@@ -32,6 +37,8 @@ STAGES = (
     "hooks",
     "end of the iteration",
     "checkpoint",
+    "scoring",
+    "leaving",
 )
 
 
@@ -63,7 +70,7 @@ class Heartbeat(threading.Thread):
     A process has failed if it has sent no heartbeat for the timeout (it died or was stopped), or
     if no process has advanced for as long and it is the one behind (it hangs). As long as they send
     heartbeats, the first process may take any time for its hooks, such as validation, and every
-    process for its preparation. A process that cannot raise an error, because it is waiting for the
+    process to prepare and score. A process that cannot raise an error, because it waits for the
     failed one, prints one line and exits with status 1.
 
     Attributes:
@@ -109,6 +116,18 @@ class Heartbeat(threading.Thread):
             )
         with contextlib.suppress(RuntimeError, ValueError):
             self._beat()
+
+    def wait_for_peers(self) -> None:
+        """Return once every other process has called this too, or is silent for the timeout."""
+        self.position = (0, STAGES.index("leaving"))
+        start = time.monotonic()
+        unseen = _Peer(_Status(), start, start)
+        while not self.failure:
+            peers = [self.peers.get(rank, unseen) for rank in range(self.world_size)]
+            working = [peer for peer in peers if peer.status.position != self.position]
+            if all(time.monotonic() - peer.last_beat > self.timeout for peer in working):
+                return
+            time.sleep(HEARTBEAT_INTERVAL_S / 10)
 
     def run(self) -> None:
         """Exchange heartbeats until a process fails; then exit unless the main thread reacts."""
@@ -176,10 +195,14 @@ class Heartbeat(threading.Thread):
         slowest = min(peer.status.position for peer in active.values())
         behind = [rank for rank, peer in active.items() if peer.status.position == slowest]
         iteration, stage = slowest
-        untimed_stages = ("preparing",) if behind[0] else ("preparing", "hooks", "checkpoint")
+        untimed_stages = ["preparing", "scoring"]
+        if behind[0] == 0:
+            untimed_stages += ["hooks", "checkpoint"]
         last_progress = max(peer.last_progress for peer in active.values())
         if STAGES[stage] in untimed_stages or now - last_progress <= timeout:
             return ""  # while any process advances, the status of the others may be a second old
+        if STAGES[stage] == "connecting":
+            return f"the processes could not connect to each other within {timeout:g} s"
         who = f"process {behind[0]} has" if len(behind) < self.world_size else "all processes have"
         return (
             f"{who} been at iteration {iteration}, {STAGES[stage]}, for {timeout:g} s "

@@ -20,6 +20,17 @@ def use_threads(count: int | None) -> Iterator[None]:
 
 
 @contextlib.contextmanager
+def use_cudnn_benchmark(enabled: bool) -> Iterator[None]:
+    """Let cuDNN time its algorithms within a block; False keeps the caller's setting."""
+    previous = torch.backends.cudnn.benchmark
+    torch.backends.cudnn.benchmark = enabled or previous
+    try:
+        yield
+    finally:
+        torch.backends.cudnn.benchmark = previous
+
+
+@contextlib.contextmanager
 def allow_open_files(count: int) -> Iterator[None]:
     """Raise the limit on open files to ``count`` within a block, as far as the system allows."""
     try:

@@ -209,17 +209,30 @@ class Job:
 
         return gather_state_dict(state)
 
-    def score(self) -> list[dict[str, Any]]:
+    def score(self, *, together: bool = False) -> list[dict[str, Any]]:
         """Evaluate the last weights and write ``metrics.json``.
+
+        Args:
+            together: all processes make this call, and share the batches. A sharded model is
+                still scored by the first, which alone has all of it.
 
         Returns:
             The rows, see :func:`registry.evaluation.evaluator.evaluate`; empty if there is nothing
             to score (``left_out``), and in all processes of a distributed run but the first.
         """
-        if get_rank() != 0 or not self.scored:
+        rank, world_size = get_dist_info()
+        together = together and world_size > 1 and not self.sharded
+        if not self.scored or (rank and not together):
             return []
+        pipeline = self.evaluated()
+        if together:
+            _copy_buffers_of_first_process(pipeline)
         with use_feature_cache(self.feature_cache):
-            rows = evaluate(self.evaluated(), self.cfg, "last", self.datasets, self.metrics)
+            rows = evaluate(
+                pipeline, self.cfg, "last", self.datasets, self.metrics, together=together
+            )
+        if rank:
+            return []
         write_metrics(rows, self.work_dir / "metrics.json")
         provenance.record_scores(self.work_dir)
         self.dashboards.add_scalars(_name_scores(rows), self.iteration)
@@ -357,6 +370,15 @@ class Job:
         for name, _ in self.module.named_buffers():
             if name in saved:
                 yield name, saved[name].cpu()
+
+
+def _copy_buffers_of_first_process(module: nn.Module) -> None:
+    """Make all processes score the checkpoint's model; each has trained its own batch norm."""
+    buffers = dict(module.named_buffers(remove_duplicate=False))
+    shared = [{name: buffers[name].cpu() for name in module.state_dict() if name in buffers}]
+    dist.broadcast_object_list(shared)
+    for name, value in shared[0].items():
+        buffers[name].copy_(value)
 
 
 def _name_scores(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:

@@ -28,6 +28,7 @@ RUNTIME_SETTINGS = (
     "amp",
     "checkpointing",
     "compile",
+    "cudnn_benchmark",
     "fsdp",
     "micro_batches",
     "timeout",

@@ -42,8 +42,8 @@ from registry.errors import ConfigError
 from registry.io import atomic, checkpoint, provenance
 from registry.runtime import shell
 from registry.runtime.device import select_device, use_device
-from registry.runtime.distributed import init_distributed
-from registry.runtime.process_state import allow_open_files
+from registry.runtime.distributed import init_distributed, leave_together
+from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.custom_hooks import build_hooks
 from registry.training.dashboard_backends import Status
@@ -182,10 +182,11 @@ def train_and_evaluate(
         )
         _train(job, messages, cleanup, command)
         summary = build({"type": "hooks/summary"}, "train")
-        job.rows = job.score()
-        if get_dist_info()[0] == 0:
-            with use_feature_cache(job.feature_cache):
-                job.summary = summary.conclude(job)
+        with leave_together():
+            job.rows = job.score(together=True)
+            if get_dist_info()[0] == 0:
+                with use_feature_cache(job.feature_cache):
+                    job.summary = summary.conclude(job)
     return job
 
 
@@ -382,7 +383,8 @@ def _train(
     cleanup.push(lambda _, error, __: job.dashboards.close(_exit_status(error)))
     job.dashboards.start(runner.cfg, resuming=has_checkpoint)
     # images that are augmented anew every time would only fill the disk
-    with use_feature_cache(job.feature_cache if job.data.views else None):
+    cache = job.feature_cache if job.data.views else None
+    with use_feature_cache(cache), use_cudnn_benchmark(settings.cudnn_benchmark):
         runner.train()
     job.datasets.replace("train", train_dataset)  # its images are checked for leaks, and drawn
     job.evaluated().eval()  # images are drawn in evaluation mode, also without scores

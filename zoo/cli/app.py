@@ -18,6 +18,7 @@ import sys
 import threading
 import warnings
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -246,6 +247,9 @@ def _write_stdout(text: str, code: int) -> int:
 
 def _exit_if_distributed(code: int) -> int:
     """Return ``code``; a distributed process exits here, as gloo may abort during shutdown."""
+    if code < 128 and (runtime := sys.modules.get("registry.runtime.distributed")):  # no signal
+        with suppress(KeyboardInterrupt):
+            runtime.wait_for_independent_ranks()
     distributed = sys.modules.get("torch.distributed")
     if distributed is None or not distributed.is_available() or not distributed.is_initialized():
         return code

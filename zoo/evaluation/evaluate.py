@@ -13,6 +13,7 @@ from registry.config.sections import parse_section
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
 from registry.runtime import shell
+from registry.runtime.distributed import leave_together
 from registry.runtime.work_sharing import init_work_sharing
 from zoo.catalog import index
 from zoo.catalog.model_refs import parse_reference
@@ -82,7 +83,8 @@ def score(
     model_cfg = run.config if run is not None else _model_section(model)
     _check_same_architecture(get_architecture(model_cfg), get_architecture(cfg), ref, config)
     if without_labels:
-        return [] if rank else score_without_labels(model, cfg)
+        with leave_together():
+            return [] if rank else score_without_labels(model, cfg)
     if protocols:
         cfg["evaluate"] = {
             **cfg.get("evaluate", {}),
@@ -90,7 +92,10 @@ def score(
         }
     selection = run.checkpoint.stem if run is not None else str(ref)
     cache_dir = None if landmarks is None else Path(landmarks)
-    return evaluate(model, cfg, selection=selection, landmarks=cache_dir, together=world_size > 1)
+    with leave_together():
+        return evaluate(
+            model, cfg, selection=selection, landmarks=cache_dir, together=world_size > 1
+        )
 
 
 def get_protocol_metrics(protocols: Sequence[str], cfg: Mapping[str, Any]) -> dict[str, Any]:

@@ -25,6 +25,7 @@ from registry.errors import ConfigError
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.io import checkpoint, provenance
 from registry.runtime.device import select_device
+from registry.runtime.distributed import leave_together
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.initial_weights import load_initial_weights
 from registry.training.preflight import check_inputs, try_pending_runs
@@ -82,13 +83,14 @@ def train_recipe(
             _check_recipe(cfg, work_dir)
             for _, folder, part in untrained_init_configs(cfg, work_dir):
                 train(part, folder, resume="auto", launcher=launcher, find_weights=initial_weights)
-        if get_rank() != 0:
-            return []
-        if not is_finished:
-            provenance.update_record(work_dir, command="train", recipe=None)
-            _assemble(deepcopy(cfg), work_dir.parent / pixels, work_dir)
-            provenance.update_record(work_dir, recipe=cfg)
-        return _score(work_dir)
+        with leave_together():
+            if get_rank() != 0:
+                return []
+            if not is_finished:
+                provenance.update_record(work_dir, command="train", recipe=None)
+                _assemble(deepcopy(cfg), work_dir.parent / pixels, work_dir)
+                provenance.update_record(work_dir, recipe=cfg)
+            return _score(work_dir)
 
 
 def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path) -> None:
