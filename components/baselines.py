@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import chain
 
 import cv2
@@ -114,9 +114,7 @@ class KeypointBaselines:
 
         mean = fit_by_visibility(keypoints, count, predict_mean)
         linear = fit_by_visibility(keypoints, count, predict_by_ridge)
-        nearest = np.concatenate(
-            [_copy_nearest(fit_pixels, keypoints, test_frames.pixels(block)) for block in blocks]
-        )
+        nearest = _copy_nearest(fit_pixels, keypoints, map(test_frames.pixels, blocks))
         predictions = {
             "predict_mean": (mean, ""),
             "nearest_frame": (nearest, ""),
@@ -213,16 +211,24 @@ def to_grayscale(images: Tensor) -> Array:
     return grey.byte().cpu().numpy()
 
 
-def _copy_nearest(fit_pixels: Array, keypoints: Array, pixels: Array) -> Array:
+def _copy_nearest(fit_pixels: Array, keypoints: Array, blocks: Iterable[Array]) -> Array:
     """Return each keypoint as it is in the nearest frame that has it.
 
-    Shapes: fit_pixels (F, P), keypoints (F, J, 2), pixels (N, P) -> (N, J, 2)
+    Shapes: fit_pixels (F, P), keypoints (F, J, 2), blocks (n, P) of N frames in all -> (N, J, 2)
     """
-    # squared, and up to a constant for each row
-    distances = (fit_pixels**2).sum(axis=1) - 2 * pixels @ fit_pixels.T
-    return fit_by_visibility(
-        keypoints, len(pixels), lambda rows, y: y[distances.compress(rows, axis=1).argmin(axis=1)]
-    )
+    squared_norms = (fit_pixels**2).sum(axis=1)
+
+    def predict(pixels: Array) -> Array:
+        distances = -2 * pixels @ fit_pixels.T
+        distances += squared_norms  # now squared distances, up to a constant for each row
+
+        def copy(rows: Array, y: Array) -> Array:
+            candidates = distances if rows.all() else distances[:, rows]
+            return np.take(y, candidates.argmin(axis=1), axis=0)
+
+        return fit_by_visibility(keypoints, len(pixels), copy)
+
+    return np.concatenate([predict(pixels) for pixels in blocks])
 
 
 def _fill_with_mean(points: Array, mean: Array, reason: str) -> Prediction:

@@ -7,7 +7,7 @@ pixels, enlarged here) or from the videos of the authors' own release.
 Iterations: 20 epochs over 42 880 training videos; that number is from memory, not from our sources.
 Hardware: not published; a GPU. The official batch of 36 is the total over all GPUs;
 train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm bair-cpk.pth.tar --config fomm-bair ...
+Official checkpoint: keypoint-zoo pull fomm-bair
 Text differs: as listed in fomm_vox.py.
 """
 

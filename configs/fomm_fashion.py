@@ -8,7 +8,7 @@ Iterations: 100 epochs of 50 passes over 500 training videos; that number is fro
 our sources.
 Hardware: not published; a GPU. The official batch of 27 is the total over all GPUs;
 train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm fashion.pth.tar --config fomm-fashion ...
+Official checkpoint: keypoint-zoo pull fomm-fashion
 Text differs: as listed in fomm_vox.py.
 """
 

@@ -7,7 +7,7 @@ Iterations: 100 epochs of 25 passes over 900 training videos; that number is fro
 our sources.
 Hardware: not published; a GPU. The official batch of 36 is the total over all GPUs;
 train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm mgif-cpk.pth.tar --config fomm-mgif ...
+Official checkpoint: keypoint-zoo pull fomm-mgif
 Text differs: as listed in fomm_vox.py.
 """
 

@@ -9,7 +9,7 @@ Iterations: 100 epochs of 8 passes over 1110 training videos; that number is fro
 our sources.
 Hardware: two GPUs for a day, according to the authors. The official batch of 36 is the total over
 all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm nemo-cpk.pth.tar --config fomm-nemo ...
+Official checkpoint: keypoint-zoo pull fomm-nemo
 Text differs: as listed in fomm_vox.py.
 """
 

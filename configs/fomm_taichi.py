@@ -9,7 +9,7 @@ Iterations: 100 epochs of 150 passes over the videos, whose number we do not kno
 faces, is our choice.
 Hardware: two GPUs for two to three days, according to the authors. The official batch of 30 is the
 total over all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm taichi-cpk.pth.tar --config fomm-taichi ...
+Official checkpoint: keypoint-zoo pull fomm-taichi
 Text differs: as listed in fomm_vox.py.
 """
 

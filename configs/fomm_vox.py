@@ -8,9 +8,8 @@ video, called <person>#<video>#<start>#<end>.mp4; one item per person.
 Iterations: 100 epochs of 75 passes, 100 000 according to the authors.
 Hardware: two GPUs for two to three days, according to the authors. The official batch of 40 is the
 total over all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm vox-cpk.pth.tar --config fomm-vox ... The first
-official checkpoints come from torch 1.0, where the sampler's align_corners was True; set it in
-motion, decoder and second_view.
+Official checkpoint: keypoint-zoo pull fomm-vox. It gets align_corners=True, the default of the
+torch 1.0 that trained it.
 Text differs: (recalled, no copy at hand) eq 6 has no half in its exponents (here exp(-d^2 / 0.02));
 AKD and AED are distances (the official evaluation: mean difference of coordinates, sum of squares).
 """

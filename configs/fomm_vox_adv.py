@@ -7,7 +7,7 @@ Iterations: 150 epochs of 75 passes at batch size 36, where fomm_vox.py has 100 
 unchanged.
 Hardware: two GPUs for two to three days, according to the authors. The official batch of 36 is the
 total over all GPUs; train.batch_size is per GPU. VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert fomm vox-adv-cpk.pth.tar --config fomm-vox-adv ...
+Official checkpoint: keypoint-zoo pull fomm-vox-adv
 Text differs: as listed in fomm_vox.py.
 """
 

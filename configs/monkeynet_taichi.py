@@ -8,7 +8,7 @@ keypoint-zoo prepare taichi64 --raw FOLDER makes data/taichi64. 750 epochs of 3 
 number is from memory, not from our sources).
 Conventions of the published code: corner-aligned coordinates and sampling (torch 0.4.1), both
 images through the detector at once, and landmarks that also learn through the critic.
-Official checkpoint: keypoint-zoo convert monkeynet FILE --config monkeynet-taichi ...
+Official checkpoint: keypoint-zoo convert monkeynet FILE --install monkeynet-taichi
 Hardware: one GPU; the authors' README says ten hours.
 Text differs: not compared line by line, no copy at hand; AKD and AED are distances (the official
 evaluation: mean difference of coordinates, sum of squares).

@@ -8,7 +8,7 @@ Data: data/vox, as in fomm_vox.py. 20 epochs of 19 522 clips
 Landmarks and motion at a quarter of the image's size; the generator has seven levels.
 Conventions of the published code: corner-aligned coordinates and sampling (torch 0.4.1), both
 images through the detector at once, and landmarks that also learn through the critic.
-Official checkpoint: keypoint-zoo convert monkeynet FILE --config monkeynet-vox ...
+Official checkpoint: keypoint-zoo convert monkeynet FILE --install monkeynet-vox
 Hardware: one GPU of 16 GB or more.
 Text differs: as listed in monkeynet_taichi.py.
 """

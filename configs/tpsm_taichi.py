@@ -9,7 +9,7 @@ Iterations: 100 epochs; 100 000, as for the first order motion model, is our cho
 1000 of them.
 Hardware: a GPU. The official batch of 28 is the total over all GPUs; train.batch_size is per GPU.
 VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert tpsm taichi.pth.tar --config tpsm-taichi ...
+Official checkpoint: keypoint-zoo convert tpsm taichi.pth.tar --install tpsm-taichi
 Text differs: as listed in tpsm_vox.py.
 """
 

@@ -9,7 +9,7 @@ Iterations: 100 epochs; 100 000, as for the first order motion model, is our cho
 1000 of them.
 Hardware: a GPU. The official batch of 28 is the total over all GPUs; train.batch_size is per GPU.
 VGG19 is torchvision's.
-Official checkpoint: keypoint-zoo convert tpsm vox.pth.tar --config tpsm-vox ...
+Official checkpoint: keypoint-zoo convert tpsm vox.pth.tar --install tpsm-vox
 Text differs: (recalled, no copy at hand) the text divides the motions that dropout leaves by 1 - p,
 the code does not; its splines pass near the landmarks, not through them. The official code predicts
 the background's motion from epoch 10 on, here from the start.

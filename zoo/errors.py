@@ -75,6 +75,10 @@ class HubUnreachableError(ZooError, ConnectionError, code=NETWORK):
     """The Hub does not respond, or responds with a server error."""
 
 
+class DownloadError(ZooError, ConnectionError, code=NETWORK):
+    """An address does not give the whole checkpoint."""
+
+
 class IntegrityError(ZooError):
     """Something in the package does not match its manifest or description."""
 

@@ -208,8 +208,9 @@ class Regression(KeypointScore):
         order = flip_order(targets.shape[1], self.flip_pairs)
         annotated = np.isfinite(targets).all(axis=(1, 2))
         x = self._features(np.concatenate(self.fit_predictions)[annotated], self.intercept)
-        targets = np.add(targets[annotated], self.shift, dtype=float)
-        targets, inliers = fix_swapped_labels(x, targets, order)
+        targets = targets[annotated]  # on its own, to free the whole before the next copy
+        targets = np.add(targets, self.shift, dtype=float)
+        targets, inliers = fix_swapped_labels(x, targets, order, in_place=True)
         y = targets.reshape(len(targets), -1)
         blocks = row_blocks(len(y))
         weights = least_squares((x[rows][inliers[rows]], y[rows][inliers[rows]]) for rows in blocks)

@@ -20,6 +20,7 @@ from registry.runtime.progress import write_line
 T = TypeVar("T")
 
 STALL_SECONDS = 20.0  # without a received byte; then a host counts as unreachable
+CONFIG_ADVICE = "A config also takes the file as weights=."
 
 
 class MissingWeightsError(ConfigError):
@@ -88,7 +89,7 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
         raise MissingWeightsError(
             f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
             f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here. "
-            "A config also takes the file as weights=."
+            f"{CONFIG_ADVICE}"
         ) from error
 
 

@@ -34,10 +34,10 @@ from registry.data.loader import LazyDatasets, SeededDataset
 from registry.evaluation.evaluator import evaluate
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
-from registry.evaluation.results_table import summarize_results
 from registry.training.work_dir import digest_training_data
 from registry.type_aliases import Array
 from zoo.benchmark.processes import Checkout
+from zoo.training.scoring_memory import estimate_growth, peak_memory
 
 FIT_FRAMES = 800_000
 TEST_FRAMES = 90_000
@@ -137,6 +137,7 @@ class Tasks:
         self.datasets = LazyDatasets(parse_section(cfg, "data"))
         torch.manual_seed(0)
         self.model = build_model(cfg).eval()
+        self.idle_bytes = peak_memory()
 
     def opening(self) -> None:
         for split in self.cfg["data"]:
@@ -174,7 +175,12 @@ class Tasks:
                 cache(self.model.encoder.conv, "0", batch.driving)
 
     def scoring(self) -> None:
-        print("\n".join(summarize_results(evaluate(self.model, self.cfg, "last", self.datasets))))
+        metrics: dict[str, Any] = {}
+        for row in evaluate(self.model, self.cfg, "last", self.datasets, metrics):
+            print(row["protocol"], row["value"], row["baselines"])
+        frames = {split: len(self.datasets(split)) for split in ("fit", "test")}
+        estimate = self.idle_bytes + estimate_growth(metrics.values(), frames, frames)
+        print(f"frames: {frames}; --rehearse would state {estimate / 1e9:.2f} GB")
 
 
 def run_task(task: str, cfg: dict[str, Any]) -> None:

@@ -37,6 +37,7 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     scope: str = ""  # how far the weights carry: one of index_file.SCOPES, if stated
     unseen_results: tuple[dict[str, Any], ...] = ()  # on recordings of other labs
     recipe_results: tuple[dict[str, Any], ...] = ()  # of its config, trained on real recordings
+    checkpoint: Mapping[str, Any] = {}  # the authors' file; see index_file.CHECKPOINT_SCHEMA
 
     def __repr__(self) -> str:
         """Return name, task, dataset and weights; ``_asdict()`` has all fields."""

@@ -41,6 +41,14 @@ PAPER_RESULT_SCHEMA = {  # a result that a paper reports
     **dict.fromkeys(("dataset", "metric", "unit", "setting", "source"), TEXT),
     **{"value": NUMBER, "recalled?": bool},
 }
+CHECKPOINT_SCHEMA = {  # the checkpoint that the authors offer
+    "file": TEXT,  # its path in their folder or archive
+    "url?": TEXT,  # the direct address of the file, or of a zip archive with it
+    "sha256?": TEXT,  # of what is at that address
+    "code_license?": TEXT,
+    "note?": TEXT,
+    "replaces_training?": bool,  # once installed, it is taken where train.init names its config
+}
 ROW_SCHEMA = {
     **dict.fromkeys(("task", "architecture", "dataset"), TEXT),
     **dict.fromkeys(("summary?", "paper?", "data_licence?", "how?", "config?"), TEXT),
@@ -51,6 +59,7 @@ ROW_SCHEMA = {
     },
     **dict.fromkeys(("package?", "repo_id?", "commit?", "digest?", "license?"), TEXT),
     "download?": [TEXT],
+    "checkpoint?": CHECKPOINT_SCHEMA,
     "scope?": TEXT,
     "unseen_results?": [PAPER_RESULT_SCHEMA],
     "recipe_results?": [{**PAPER_RESULT_SCHEMA, "interval": [NUMBER], "command": TEXT}],

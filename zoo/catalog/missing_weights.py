@@ -18,7 +18,34 @@ def convert_command(entry: Entry) -> str:
     # a plugin's row may name a converter without saying where the checkpoint is
     if entry.converter is None or (entry.provider == BUILTIN_PROVIDER and not entry.download):
         return ""
-    return f"keypoint-zoo convert {entry.converter} FILE --install {entry.name}"
+    file = entry.checkpoint.get("file", "FILE").rpartition("/")[2]
+    return f"keypoint-zoo convert {entry.converter} {file} --install {entry.name}"
+
+
+def pull_command(entry: Entry) -> str:
+    """Return the command that also downloads that checkpoint; empty without a direct address."""
+    is_direct = entry.converter and "url" in entry.checkpoint
+    return f"keypoint-zoo pull {entry.name}" if is_direct else ""
+
+
+def describe_manual_download(entry: Entry) -> str:
+    """Return which file to download by hand, from where, and the command that installs it."""
+    file = entry.checkpoint.get("file", "checkpoint")
+    places = f" from {' or '.join(entry.download)}" if entry.download else ""
+    return f"Download the authors' {file}{places} and convert it: {convert_command(entry)}"
+
+
+def describe_terms(entry: Entry) -> str:
+    """Return whose the checkpoint of an entry is, and what is known of its terms."""
+    checkpoint = entry.checkpoint
+    sentences = [f"The weights are those of {entry.paper or 'their authors'}."]
+    sentences += [checkpoint["note"]] if "note" in checkpoint else []
+    sentences.append("No licence is known for the weights.")
+    if "code_license" in checkpoint:
+        sentences.append(f"The authors' code has the {checkpoint['code_license']} licence.")
+    if entry.data_licence:
+        sentences.append(f"Training data: {entry.data_licence}.")
+    return " ".join(sentences)
 
 
 def find_nearest_with_weights(entry: Entry) -> Entry | None:
@@ -54,6 +81,10 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
     from registry.runtime import shell  # here, as importing registry loads mmengine
 
     name, options = entry.name, []
+    if command := pull_command(entry):
+        options.append(f"Download and install the authors' weights: {command}")
+    elif convert_command(entry):
+        options.append(describe_manual_download(entry))
     if stand_in := STAND_INS.get(entry.dataset):
         options.append(
             f"Use a model of such pictures, which has never seen that data: zoo.load('{stand_in}')"
@@ -69,9 +100,6 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
         )
     elif entry.how:
         options.append(entry.how)
-    if command := convert_command(entry):
-        download = f" from {' or '.join(entry.download)}" if entry.download else ""
-        options.append(f"Download the authors' checkpoint{download} and convert it: {command}")
     if searched:
         options.append(f"Publish them in your Hub namespace, which was searched: {searched}")
     else:

@@ -1,7 +1,8 @@
 """Turn an official checkpoint into a package, or install it.
 
 `keypoint-zoo info NAME` says where the authors offer their checkpoint. With
---install alone, neither --out nor --license is needed.
+--install alone, neither --out nor --license is needed. A URL may end with
+#sha256=DIGEST, which the download must then match.
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ from zoo.cli.output import CommandResult, UsageError
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument("source", metavar="SOURCE", help="the official code that wrote the file")
-    parser.add_argument("file", metavar="FILE", help="the official checkpoint")
+    text = "the official checkpoint: a path, a URL or hf:OWNER/REPO/FILE"
+    parser.add_argument("file", metavar="FILE", help=text)
     parser.add_argument("--out", metavar="DIR", help="the package to write")
     text = "install it as the weights of this entry; default: the entry of --config"
     parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
@@ -36,6 +38,7 @@ def run(
 ) -> CommandResult:
     """Run the command."""
     from zoo.convert import VGG, convert
+    from zoo.convert.locations import describe_location
     from zoo.models import installed
     from zoo.package.reader import open_package
 
@@ -62,7 +65,7 @@ def run(
             source, file, out or Path(temporary, name), license_text=text, **options
         )
         root = installed.install(
-            open_package(package_dir), name, f"checkpoint {Path(file).absolute()}"
+            open_package(package_dir), name, f"checkpoint {describe_location(file)}"
         )
     lines = [*([str(package_dir)] if out else []), installed.installed_message(name)]
     return CommandResult({"path": package_dir if out else root, "installed": name}, lines)

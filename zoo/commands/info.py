@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from zoo.catalog.missing_weights import convert_command
+from zoo.catalog.missing_weights import convert_command, pull_command
 from zoo.cli.output import (
     NAMESPACE_OPTION,
     REF_HELP,
@@ -71,7 +71,10 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     yield "weights", {"none": "none published", "installed": "installed"}.get(entry.weights, "")
     yield "origin", entry.origin
     yield "how", entry.how
+    yield "install", pull_command(entry)
     yield "download", " or ".join(entry.download)
+    yield "file", entry.checkpoint.get("file", "")
+    yield "note", entry.checkpoint.get("note", "")
     yield "convert", convert_command(entry)
     options = ", ".join(f"{key}={value}" for key, value in entry.options.items())
     yield "config", f"{entry.config or ''}{f' with {options}' if options else ''}"

@@ -9,7 +9,8 @@ beside the work dir, and joins them there.
 
 Before you ask for a paper's dataset, try its config with --rehearse. It trains
 the model at its full size for 200 steps, on generated people or on your own
-clips, and says how long the real run would take.
+clips, scores and packages it, and says how long the real run would take and how
+much memory its scoring needs.
 
 The work dir gets the resolved config, checkpoints, scores and pictures, and
 log.txt with all details. Press Ctrl-C at any time; --resume continues exactly
@@ -79,14 +80,18 @@ def run(
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
+    from registry.runtime.device import use_device
+    from registry.runtime.distributed import init_distributed
     from registry.runtime.shell import program_for
     from registry.training.runner import Interrupted, train_and_evaluate
     from registry.training.work_dir import default_work_dir, resume_command
     from zoo.models.installed import install_hint
     from zoo.training.initial_weights import initial_weights
-    from zoo.training.rehearsal import ITERATIONS, describe_speed, rehearsal_config
+    from zoo.training.installed_start import with_installed_start
+    from zoo.training.rehearsal import ITERATIONS, conclude_rehearsal, rehearsal_config
 
     folder, init_root = Path(work_dir or default_work_dir(config)), None
+    real_cfg = cfg
     if rehearse is not None:
         cfg = rehearsal_config(cfg, rehearse or None, options.get("train.iterations", ITERATIONS))
         # Its short first stages stay inside its folder, so that no real run starts from them.
@@ -97,6 +102,10 @@ def run(
             return _join_parts(cfg, folder)
         if is_recipe(cfg) and "data" in cfg:
             return _run_recipe(cfg, folder, how)
+        if rehearse is None and "origins" in cfg:
+            with use_device(device):
+                init_distributed(launcher)  # all processes must choose the same start
+            cfg = with_installed_start(cfg, folder, resume)
         job = train_and_evaluate(
             cfg, folder, **how, init_root=init_root, find_weights=initial_weights
         )
@@ -113,9 +122,10 @@ def run(
         )
     lines = job.summary.splitlines()
     if lines and rehearse is not None:
-        lines += describe_speed(job.progress.records, load_config(config)["train"]["iterations"])
+        with use_device(device):
+            lines += conclude_rehearsal(job, real_cfg, load_config(config)["train"]["iterations"])
     elif lines:  # only the first of several processes has a summary
-        lines += install_hint(cfg, config, folder)
+        lines += install_hint(real_cfg, config, folder)
     return CommandResult({"work_dir": folder, "results": job.rows}, lines)
 
 

@@ -1,10 +1,11 @@
 """Converting official checkpoints to packages: the only place where pickles are read.
 
-Whoever has the right to the weights runs this once, offline; everyone else loads the package.
+Whoever has the right to the weights runs this once; everyone else loads the package.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
@@ -48,10 +49,11 @@ def convert(
     """Write the weights of an official checkpoint as a package.
 
     Critics and priors, which only training needs, are left out; everything else must fit exactly.
+    An entry's config gets the settings with which the checkpoint was trained, where they are known.
 
     Args:
         source: the code base that wrote the file, one of ``SOURCES``.
-        file: as described in ``SOURCES``.
+        file: as described in ``SOURCES``; a path, a URL or ``hf:OWNER/REPO/FILE``.
         out: the folder to write; for ``colorization-vgg16`` the ``.safetensors`` file.
         license: of the weights, as granted by their owner; never guessed.
         config: a config file or the name of a zoo entry, of the same model.
@@ -62,27 +64,47 @@ def convert(
 
     Raises:
         ConfigError: the file cannot be read or is of another model, or the config does not exist.
-        ZooError: the package cannot be written.
+        ZooError: the file cannot be downloaded, or the package cannot be written.
         FileExistsError: ``out`` exists.
     """
     if source not in SOURCES:
         raise ConfigError(f"there is no converter '{source}'.{did_you_mean(source, SOURCES)}")
     check_license(license, bool(options.get("license_text")) or source == VGG, source)
-    file, out = Path(file), Path(out)
-    if source == VGG:
-        return _write_safetensors(load(source, file), out, license, options.get("overwrite", False))
-    from zoo.models.publishing.save import save
+    from zoo.convert.locations import is_remote, local_checkpoint
 
-    name, cfg, dataset = _resolve_config(source, config, file)
-    model = _build_with_weights(load(source, file), cfg, source, file)
-    list_files = getattr(
-        _import_converter(source), "files", None
-    )  # for checkpoints of several files
-    paths = list_files(file).values() if list_files else [file]
-    checksums = [f"{path.name} (sha256 {sha256(path.read_bytes()).hexdigest()})" for path in paths]
-    base = f"converted from {', '.join(checksums)}"
-    training = {"dataset": dataset, "config": name, "base": base}
-    return save(model, out, name=name, license=license, cfg=cfg, training=training, **options)
+    out = Path(out)
+    overwrite = options.get("overwrite", False)
+    if source == VGG:
+        with local_checkpoint(file) as path:
+            return _write_safetensors(load(source, path), out, license, overwrite)
+    from zoo.convert.target import choose_target
+    from zoo.models.installed.matching import CONVERTED_PREFIX
+    from zoo.models.publishing.save import save
+    from zoo.package.writer import check_destination
+
+    target = choose_target(source, config, is_remote(file) or Path(file).is_file())
+    if is_remote(file):
+        check_destination(out.absolute(), overwrite)
+    converter = _import_converter(source)
+    with local_checkpoint(file, target.released_file) as path:
+        state = load(source, path)
+        if hasattr(converter, "settings"):
+            is_released = path.name == target.released_file
+            target = target.with_settings(converter.settings(path, is_released), path.name)
+        try:
+            model = _build_with_weights(state, target.cfg, source, path)
+        except ConfigError as error:
+            hint = _suggest_entries(state, source, path) if target.entry else ""
+            raise ConfigError(f"{error}{hint}") from error
+        parts = converter.files(path).values() if hasattr(converter, "files") else [path]
+        sums = [f"{part.name} (sha256 {sha256(part.read_bytes()).hexdigest()})" for part in parts]
+    base = CONVERTED_PREFIX + ", ".join(sums)
+    training: dict[str, Any] = {"dataset": target.dataset, "config": target.name, "base": base}
+    if target.overrides:
+        training["overrides"] = dict(target.overrides)
+    return save(
+        model, out, name=target.name, license=license, cfg=target.cfg, training=training, **options
+    )
 
 
 def load(source: str, file: str | Path) -> dict[str, Tensor]:
@@ -99,31 +121,18 @@ def _import_converter(source: str) -> Any:
     return import_module(f"zoo.convert.{source.replace('-', '_')}")
 
 
-def _resolve_config(
-    source: str, config: str | Path | None, file: Path
-) -> tuple[str, dict[str, Any], str | None]:
-    """Return the name, resolved config and dataset of the model that the weights are for."""
+def _suggest_entries(state: dict[str, Tensor], source: str, file: Path) -> str:
+    """Return a sentence that names the entries whose models take these weights, if any do."""
     from registry import load_config
-    from zoo.catalog import index
+    from zoo.convert.target import convertible_entries
 
-    entries = [entry for entry in index.all_entries().values() if entry.converter == source]
-    if config is None:
-        if source == "keypointgan":  # one file is a regressor, a folder the whole model
-            entries = [
-                entry for entry in entries if entry.name.endswith("-regressor") == file.is_file()
-            ]
-        if len(entries) != 1:
-            names = ", ".join(entry.name for entry in entries)
-            raise ConfigError(f"--config is missing. Give one of {names}, or a config file.")
-        config = entries[0].name
-    if Path(config).suffix in (".py", ".json"):
-        name, path = Path(config).stem.replace("_", "-"), Path(config)
-        dataset = next((entry.dataset for entry in entries if entry.name == name), None)
-        return name, load_config(path), dataset
-    entry = index.find_entry(str(config))
-    if entry.config is None:
-        raise ConfigError(f"'{entry.name}' of {entry.provider} has no config. Give a config file.")
-    return entry.name, load_config(entry.config, entry.options), entry.dataset
+    names = []
+    for entry in convertible_entries(source):
+        if entry.config is not None:
+            with suppress(ConfigError):
+                _build_with_weights(state, load_config(entry.config, entry.options), source, file)
+                names.append(entry.name)
+    return f" Its tensors fit {' and '.join(names)}." if names else ""
 
 
 def _build_with_weights(

@@ -4,11 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from torch import Tensor
 
-from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
+from registry.errors import ConfigError
+from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all, unpickle
 
+# official hyperparameter -> config option, and its largest plausible value
+HYPERPARAMETERS = {
+    "n_parts": ("num_landmarks", 1024),
+    "image_size": ("image_size", 2048),
+    "thick": ("model.rasterizer.thickness", 4),
+    "sklr": ("model.rasterizer.rate", 10**6),
+}
 RULES: dict[str, Rules] = {
     "model": {
         r"encoder\.detector\.coord$": None,  # a constant coordinate grid
@@ -36,3 +45,24 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
 def load(path: str | Path) -> State:
     """Read an official ``.ckpt`` and convert it; raises like :func:`read_state_dicts`."""
     return convert({"model": read_state_dicts(path, ("state_dict",))["state_dict"]})
+
+
+def settings(path: Path, is_released: bool) -> dict[str, Any]:
+    """Return the config options that the ``hyper_parameters`` of any checkpoint state.
+
+    Raises:
+        ConfigError: one is not a plausible number.
+    """
+    stated = unpickle(path, "its state_dict and hyper_parameters").get("hyper_parameters")
+    options = {}
+    for name, (key, limit) in HYPERPARAMETERS.items():
+        if not isinstance(stated, Mapping) or name not in stated:
+            continue
+        value = stated[name]
+        if type(value) not in (int, float) or not 0 < value <= limit:
+            raise ConfigError(
+                f"{path}: its hyperparameter {name} is {value!r:.40}, but must be above 0 and at "
+                f"most {limit}. It was saved by other code."
+            )
+        options[key] = value
+    return options

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from registry.errors import ConfigError
+from registry.io.external_weights import is_legacy_file
 from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
 NETWORKS = ("kp_detector", "generator")  # and "discriminator", in most files
@@ -69,3 +71,17 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
 def load(path: str | Path) -> State:
     """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
     return convert(read_state_dicts(path, NETWORKS))
+
+
+def settings(path: Path, is_released: bool) -> dict[str, Any]:
+    """Return the config options with which a checkpoint was trained.
+
+    The official code leaves ``align_corners`` to torch, whose default was True in the version 1.0
+    that it pinned, and False by the time torch wrote zip files.
+
+    Args:
+        path: the checkpoint.
+        is_released: it has the name of a file of the authors, which a mirror may have saved again.
+    """
+    keys = ("model.motion.align_corners", "model.decoder.align_corners")
+    return dict.fromkeys(keys, True) if is_released or is_legacy_file(path) else {}

@@ -39,7 +39,11 @@ def unpickle(path: str | Path, expected: str) -> Any:
     try:
         return read_weights(path)
     except Exception as error:
-        if "weights only" in str(error).lower():  # torch's own message suggests unsafe loading
+        with Path(path).open("rb") as file:
+            is_pickle_or_zip = file.read(2).startswith((b"\x80", b"PK"))
+        if "weights only" in str(error).lower() and not is_pickle_or_zip:
+            problem = "is not a checkpoint, but perhaps a server's message. Download it again."
+        elif "weights only" in str(error).lower():  # torch's own message suggests unsafe loading
             match = re.search(r"\bGLOBAL (\S+)", str(error))
             detail = f" (it asks for '{match[1][:80]}')" if match else ""
             problem = (

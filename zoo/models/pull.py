@@ -47,6 +47,7 @@ def pull(
     """Fetch an entry completely and check it; optionally copy or install it.
 
     Backbones that it refers to are fetched into the Hub cache, so that it then loads offline.
+    Only the command ``keypoint-zoo pull`` also downloads checkpoints from their authors.
 
     Args:
         ref: as for ``zoo.load``.

@@ -5,22 +5,33 @@ from __future__ import annotations
 import copy
 import os
 from collections.abc import Mapping, Sequence
+from itertools import cycle, islice
 from pathlib import Path
 from statistics import median
 from typing import Any
 
+import numpy as np
+
+from components.data.figure_rendering.skeleton import read_skeleton
 from registry.build import build, resolve
 from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
+from registry.training.job import Job
+from zoo.models.installed import UNKNOWN_LICENSE
+from zoo.models.publishing.package_run import package_run
+from zoo.package.reader import check_publishable, open_package
+from zoo.training.scoring_memory import describe_scoring_memory
 
 ITERATIONS, LOG_EVERY, PANELS_EVERY = 200, 5, 50
 FRAMES_PER_CLIP = 40
+SCORED_CLIPS = {"fit": 12, "test": 4}
+SCORED_FRAMES_PER_CLIP = 8
 HUB_VGG16 = {"backbone": "vgg16", "weights": "hf:timm/vgg16.tv_in1k"}
 # Joints of datasets, and the nearest ones of a figure, whatever their side.
 STAND_INS = {"thorax": "spine", "head_center": "skull", "ball": "toes", "hand": "wrist"}
-STAND_INS |= {"thumb": "fingers", "little": "wrist", "little_tip": "fingers"}
+STAND_INS |= {"thumb": "fingers", "little": "wrist", "little_tip": "fingers", "head": "skull"}
 
 
 def rehearsal_config(
@@ -28,8 +39,8 @@ def rehearsal_config(
 ) -> dict[str, Any]:
     """Return a resolved config with other data and few steps, but the same model, losses and batch.
 
-    The configs that it starts from are changed alike, and nothing is scored. A prior that a dataset
-    of people would provide is replaced by the poses of figures.
+    The configs that it starts from are changed alike. A prior that a dataset of people would
+    provide is replaced by the poses of figures, and the metrics score a few figures.
 
     Args:
         cfg: resolved config that learns from pairs of frames.
@@ -58,6 +69,13 @@ def rehearsal_config(
         new["prior"] = drawn if names else prior
     short["data"] = new
     short.pop("evaluate", None)
+    if data.get("test") and isinstance(size, int) and (metrics := _rehearsed_metrics(cfg)):
+        short["evaluate"] = {**cfg["evaluate"], "metrics": metrics, "crop": "none"}
+        scored = {**figures, "keypoints": _scored_joints(cfg), "label_hidden": True}
+        scored["frames_per_clip"] = SCORED_FRAMES_PER_CLIP
+        new["test"] = {**scored, "split": "test", "clips": SCORED_CLIPS["test"]}
+        # always, or the mean pose would be that of the training clips, with their keypoints
+        new["fit"] = {**scored, "clips": SCORED_CLIPS["fit"]}
     short["train"].pop("evaluate_every", None)
     short["train"] |= {"iterations": min(cfg["train"]["iterations"], iterations)}
     short["train"] |= {"log_every": LOG_EVERY, "measure_images": False}
@@ -66,8 +84,29 @@ def rehearsal_config(
         if loss["type"] == "losses/perceptual" and loss["weights"] == "torchvision":
             loss |= _replace_missing_vgg(loss, f"losses.{name}")
     for name, origin in cfg.get("origins", {}).items():
-        short["origins"][name] = rehearsal_config(origin, clips, iterations)
+        short["origins"][name] = rehearsal_config({**origin, "evaluate": {}}, clips, iterations)
     return load_config(short)
+
+
+def conclude_rehearsal(job: Job, cfg: Mapping[str, Any], iterations: int) -> list[str]:
+    """Package a finished rehearsal as ``publish`` would, and return lines on the real run.
+
+    Args:
+        job: the rehearsal.
+        cfg, iterations: the resolved config and the steps of the real run.
+
+    Raises:
+        ZooError: the model could not be published.
+    """
+    lines = ["rehearsal: this config has nothing to score on square images of figures"]
+    if job.rows:
+        lines = ["rehearsal: the scores are of generated figures, and say nothing of the method"]
+        lines.append(f"rehearsal: {describe_scoring_memory(job, cfg)}")
+    folder = job.work_dir / "package"
+    package_run(job.work_dir, folder, name="rehearsal", license=UNKNOWN_LICENSE, overwrite=True)
+    check_publishable(open_package(folder))
+    lines.append(f"rehearsal: {folder} loads and could be published; nothing was sent")
+    return lines + describe_speed(job.progress.records, iterations)
 
 
 def describe_speed(records: Sequence[Mapping[str, Any]], iterations: int) -> list[str]:
@@ -81,6 +120,37 @@ def describe_speed(records: Sequence[Mapping[str, Any]], iterations: int) -> lis
         f"rehearsal: a step took {median(times):.3g} s, so the {iterations:,} steps of the real "
         f"run would take {total} on this device"
     ]
+
+
+def _rehearsed_metrics(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the config's metrics without the names of its clips; say which cannot be built."""
+    metrics = {}
+    for name, node in cfg.get("evaluate", {}).get("metrics", {}).items():
+        try:
+            build(node, f"evaluate.metrics.{name}", "metrics")
+        except ConfigError as error:
+            write_line(f"warning: {name} is not rehearsed, and would stop the real run: {error}")
+        else:
+            metrics[name] = {key: value for key, value in node.items() if key != "activities"}
+    return metrics
+
+
+def _scored_joints(cfg: Mapping[str, Any]) -> list[str]:
+    """Return joints of a figure for the test set's keypoints: the same ones, or else as many."""
+    joints = read_skeleton("person", {}).names
+    names = getattr(resolve(cfg["data"]["test"]["type"], "data.test"), "keypoint_names", ())
+    names = names if isinstance(names, Sequence) else ()  # else only its files know them
+    if names and set(_figure_joints(names)) <= set(joints):
+        return _figure_joints(names)
+    count = len(names) or cfg.get("num_landmarks", len(joints))
+    for node in cfg["evaluate"]["metrics"].values():
+        if node.get("landmarks") and not node.get("keypoints"):
+            count = len(node["landmarks"])
+            break
+        for key in ("keypoints", "eyes", "flip_pairs"):
+            if node.get(key):
+                count = max(count, 1 + int(np.hstack(node[key]).max()))
+    return list(islice(cycle(joints), count))
 
 
 def _figure_joints(names: Sequence[str]) -> list[str]:

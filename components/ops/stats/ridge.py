@@ -70,7 +70,9 @@ def cross_validation_groups(names: Sequence[str]) -> Array:
     return np.array(group_ids)
 
 
-def fix_swapped_labels(x: Array, truth: Array, order: Sequence[int]) -> tuple[Array, Array]:
+def fix_swapped_labels(
+    x: Array, truth: Array, order: Sequence[int], *, in_place: bool = False
+) -> tuple[Array, Array]:
     """Swap left and right labels where that improves a linear fit, and find outliers.
 
     The map is fitted again until at most ten frames change. Frames are outliers if their mean
@@ -81,11 +83,12 @@ def fix_swapped_labels(x: Array, truth: Array, order: Sequence[int]) -> tuple[Ar
         x: (F, P), the features of the least-squares fit.
         truth: (F, J, 2), every keypoint known.
         order: of the keypoints with left and right exchanged.
+        in_place: change ``truth`` itself, to save memory.
 
     Returns:
         The labels (F, J, 2), and the inlier mask (F,).
     """
-    truth = truth.copy()
+    truth = truth if in_place else truth.copy()
     blocks = row_blocks(len(x))
     error = np.empty(len(x))
     for _ in range(MAX_SWAP_ROUNDS):

@@ -1,11 +1,15 @@
 """Files that torch wrote before its version 1.6, read without running what is in them."""
 
 import pickle
+from types import SimpleNamespace
 
 import pytest
 import torch
 from torch import nn
 
+from components.layers.pretrained.backbone import read_backbone_weights
+from registry.initialization import LoadedTensors, init_weights
+from registry.io.downloads import torchvision_state_dict
 from registry.io.external_weights import LEGACY_MAGIC, read_weights
 
 STATE = {
@@ -66,3 +70,26 @@ def test_more_memory_than_the_file_has_bytes_is_not_taken(tmp_path):
         Writer(file, 2).dump(["numbers"])
     with pytest.raises(ValueError, match="a storage of 1000000000000 numbers"):
         read_weights(tmp_path / "a")
+
+
+@pytest.mark.slow
+def test_no_reader_of_weights_needs_torch_for_the_old_format(tmp_path, monkeypatch):
+    def refuse(*_, **__):  # as torch 2.16 does
+        raise RuntimeError("weights_only=True is not supported for this format")
+
+    monkeypatch.setattr(torch, "load", refuse)
+    state = nn.Linear(2, 3).state_dict()
+    wrapped = {"state_dict": {f"module.{key}": value for key, value in state.items()}}
+    file = written(tmp_path / "old.pth", wrapped)
+    torch.testing.assert_close(read_backbone_weights(file), state)
+
+    layer = nn.Linear(2, 3)
+    layer.init_cfg = {"type": "Pretrained", "checkpoint": str(file)}
+    init_weights(layer, "model", LoadedTensors())
+    torch.testing.assert_close(layer.state_dict(), state)
+
+    monkeypatch.setattr(torch.hub, "get_dir", lambda: tmp_path)
+    (tmp_path / "checkpoints").mkdir()
+    written(tmp_path / "checkpoints/vgg.pth", state)
+    weights = SimpleNamespace(url="models/vgg.pth", get_state_dict=refuse)
+    torch.testing.assert_close(torchvision_state_dict(weights, "VGG"), state)

@@ -605,9 +605,11 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
     card = (find_entry("factorized-upper-body").folder / "README.md").read_text("utf-8")
     assert "It has never seen BBC Pose" in card
     assert "'fomm-" in no_weights_message(find_entry("fomm-vox")).splitlines()[-1]
-    released = no_weights_message(find_entry("fomm-vox")).splitlines()[2]
-    assert "https://yadi.sk/d/lEw8uRm140L_eQ" in released
-    assert released.endswith("keypoint-zoo convert fomm FILE --install fomm-vox")
+    direct = no_weights_message(find_entry("fomm-vox")).splitlines()[1]
+    assert direct.endswith(": keypoint-zoo pull fomm-vox")
+    on_a_drive = no_weights_message(find_entry("tpsm-vox")).splitlines()[1]
+    assert "vox.pth.tar from https://drive.google.com/" in on_a_drive
+    assert on_a_drive.endswith("keypoint-zoo convert tpsm vox.pth.tar --install tpsm-vox")
     own = Entry(name="acme-net", **ROW)._replace(how="Ask acme.", data_licence="free")
     assert no_weights_message(own).splitlines()[:2] == [
         "No weights of 'acme-net' are published or installed. Data: free.",
@@ -616,9 +618,7 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
 
 
 def test_only_released_checkpoints_are_offered():
-    offered = {
-        name for name in OURS if "keypoint-zoo convert" in no_weights_message(find_entry(name))
-    }
+    offered = {name for name in OURS if "the authors' " in no_weights_message(find_entry(name))}
     assert offered == {name for name, row in OURS.items() if row.get("download")}
     assert not [name for name in offered if name.startswith(("factorized", "bkind"))]
     assert [name for name in offered if "keypointgan" in name] == ["keypointgan-h36m-regressor"]

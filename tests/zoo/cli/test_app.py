@@ -211,7 +211,7 @@ def test_info_counts_what_is_there(answer, model):
 def test_info_of_an_entry_without_weights(ask, answer):
     _, out, _ = ask("info", "fomm-vox")
     assert "weights       none published\n" in out
-    line = "keypoint-zoo convert fomm FILE --install fomm-vox"
+    line = "keypoint-zoo convert fomm vox-cpk.pth.tar --install fomm-vox"
     assert f"convert       {line}\n" in out
     assert f"config        {ROOT / 'configs/fomm_vox.py'}\n" in out
     assert "Measured" not in out
@@ -543,9 +543,9 @@ def test_errors_are_one_line_and_one_document(ask, demo, tmp_path):
 
 
 def test_a_name_without_weights_is_not_found(ask):
-    code, out, err = ask("pull", "fomm-vox", "--json")
+    code, out, err = ask("pull", "tpsm-vox", "--json")
     assert (code, json.loads(out)["error"]["class"]) == (3, "NoWeightsError")
-    assert "Train it: keypoint-zoo train fomm_vox" in err
+    assert "Train it: keypoint-zoo train tpsm_vox" in err
 
 
 def test_help_tells_the_exit_statuses(ask):

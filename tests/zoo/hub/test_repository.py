@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 import pytest
+from huggingface_hub import ModelCard
 
 from tests.support.hub_packages import folder_content, published, weight
 from tests.support.hub_server import serve, unreachable
@@ -19,6 +20,7 @@ from tests.support.hub_state import ALICE, BOB
 from tests.support.hub_worker import Failed, Worker
 from tests.support.packages import make_package, package_files
 from tests.support.paths import ROOT
+from zoo.package.reader import open_package
 
 LOWEST = "1.2.0"  # of the client; pyproject.toml says the same
 PULL, PUSH = "zoo.models.pull.pull", "zoo.hub.upload.push"
@@ -689,3 +691,44 @@ def test_the_lowest_client_that_is_allowed(hub, tmp_path):
         assert folder_content(Path(mended["path"])) == folder_content(old)
         for error in (client.fail(PULL, "hf:alice/low"), client.fail(PULL, "hf:alice/none")):
             assert error.kind == "UnknownEntryError"
+
+
+TERMS = "extra_gated_prompt: |\n  For research only.\n  Nur für die Forschung.\n"
+
+
+def edit_card(hub, repo_id):
+    """Add terms as in the browser, and return the card."""
+    card = hub.content(repo_id)["README.md"].decode().replace("---\n", f"---\n{TERMS}", 1)
+    hub.commit(repo_id, {"README.md": card.replace("\n", "\r\n").encode()})
+    return hub.content(repo_id)["README.md"]
+
+
+@pytest.mark.slow
+def test_an_edited_card_loads_and_its_terms_survive_a_push(hub, client, tmp_path):
+    old = make_package(tmp_path / "old", value=1.0)
+    client(PUSH, old, "alice/terms", token=ALICE, private=False)
+    card = edit_card(hub, "alice/terms")
+    assert weight(client(PULL, "hf:alice/terms")["path"]) == 1.0
+    client(PULL, "hf:alice/terms", dest=tmp_path / "copy", offline=True)
+    assert (open_package(tmp_path / "copy").root / "README.md").read_bytes() == card
+    assert not client(PUSH, old, "alice/terms", token=ALICE)["changed"]
+
+    for value in (2.0, 3.0):
+        new = make_package(tmp_path / str(value), value=value)
+        pushed = client("announced_push", new, "alice/terms", token=ALICE)
+        assert "keeps its extra_gated_prompt" in pushed["announced"][1]
+        fields = ModelCard(hub.content("alice/terms")["README.md"].decode()).data
+        assert fields["extra_gated_prompt"] == "For research only.\nNur für die Forschung.\n"
+        assert weight(client(PULL, "hf:alice/terms")["path"]) == value
+        assert not client(PUSH, new, "alice/terms", token=ALICE)["changed"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", ["model.safetensors", "config.json"])
+def test_an_edited_card_excuses_no_other_change(path, hub, client):
+    repo_id = f"alice/edited-{path}"
+    published(hub, repo_id)
+    edit_card(hub, repo_id)
+    hub.commit(repo_id, {path: hub.content(repo_id)[path][:-1] + b" "})
+    with pytest.raises(Failed, match=f"{path} is damaged or was modified"):
+        client(PULL, f"hf:{repo_id}")

@@ -5,6 +5,7 @@ import json
 import numpy as np
 import pytest
 
+import zoo
 from components.data.media.video_writer import write_video
 from components.datasets.simple_h36m import JOINT_NAMES
 from registry import build, load_config
@@ -60,9 +61,12 @@ def test_a_config_that_needs_labels_is_refused():
         rehearsal_config(load_config("named_frames"), None)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
-    ("name", "has_clip"), [("keypointgan_h36m", False), ("factorized_bbc", True)]
+    ("name", "has_clip"),
+    [
+        pytest.param("keypointgan_h36m", False, marks=pytest.mark.slow),
+        pytest.param("factorized_bbc", True, marks=pytest.mark.exhaustive),
+    ],
 )
 def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
@@ -74,5 +78,10 @@ def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, c
     assert not main(
         ["train", name, "--rehearse", *["clip.mp4"] * has_clip, "--cfg-options", *options]
     )
-    assert "steps of the real run would take" in capsys.readouterr().out
+    said = capsys.readouterr().out
+    assert "steps of the real run would take" in said
+    assert "GB of memory" in said
+    package = zoo.load(f"work_dirs/{name}_rehearsal/package").package
+    scored = {row["protocol"] for row in package.evaluation["results"]}
+    assert scored >= load_config(name)["evaluate"]["metrics"].keys()
     assert [each.name for each in (tmp_path / "work_dirs").glob("[!.]*")] == [f"{name}_rehearsal"]

@@ -17,13 +17,27 @@ if TYPE_CHECKING:
     from zoo.package.reader import Package
 
 NOTHING_INSTALLED = "Nothing was installed."
+CONVERTED_PREFIX = "converted from "  # of training.base in a package that `convert` has written
+# By converter, what the authors' checkpoints may set otherwise than the entry's config does.
+OFFICIAL_SETTINGS = {
+    "fomm": ("model.motion.align_corners", "model.decoder.align_corners"),
+    "autolink": (
+        "image_size",
+        "model.encoder.num_landmarks",
+        "model.rasterizer.num_landmarks",
+        "model.rasterizer.image_size",
+        "model.rasterizer.thickness",
+        "model.rasterizer.rate",
+    ),
+}
 
 
 def check_package(package: Package, entry: Entry, origin: str, advice: str) -> None:
     """Check that a package has the architecture and the image size of an entry's config.
 
     Every argument of the model counts, also those that leave the shapes of tensors unchanged. Of
-    an entry without a config, only the pipeline and the task are known and compared.
+    an entry without a config, only the pipeline and the task are known and compared. A converted
+    checkpoint may differ in its `OFFICIAL_SETTINGS`.
 
     Args:
         package: its weights are not needed.
@@ -44,7 +58,9 @@ def check_package(package: Package, entry: Entry, origin: str, advice: str) -> N
         )
     else:
         signature = _model_signature(model, package.config["preprocess"]["image_size"])
-        differences = _compare_with_entry(signature, entry)
+        is_converted = str(package.config["training"].get("base")).startswith(CONVERTED_PREFIX)
+        ignored = OFFICIAL_SETTINGS.get(entry.converter or "", ()) if is_converted else ()
+        differences = _compare_with_entry(signature, entry, ignored)
     _raise_on_differences(differences, entry, origin, advice)
 
 
@@ -110,7 +126,9 @@ def _raise_on_differences(differences: list[str], entry: Entry, origin: str, adv
         )
 
 
-def _compare_with_entry(signature: Mapping[str, Any], entry: Entry) -> list[str]:
+def _compare_with_entry(
+    signature: Mapping[str, Any], entry: Entry, ignored: Sequence[str] = ()
+) -> list[str]:
     """Return how a model differs from that of an entry's config.
 
     ``fit`` builds another pipeline around its config's encoder, with parts that it chooses on the
@@ -124,7 +142,7 @@ def _compare_with_entry(signature: Mapping[str, Any], entry: Entry) -> list[str]
         }
         model = {key: signature["model"].get(key) for key in expected["model"]}
         signature = {**signature, "model": model}
-    return _find_differences(signature, expected)
+    return _find_differences(signature, expected, ignored)
 
 
 def _load_entry_config(entry: Entry) -> dict[str, Any]:
@@ -153,14 +171,16 @@ def _model_signature(
 
 
 def _find_differences(
-    actual_config: Mapping[str, Any], expected_config: Mapping[str, Any]
+    actual_config: Mapping[str, Any],
+    expected_config: Mapping[str, Any],
+    ignored: Sequence[str] = (),
 ) -> list[str]:
     def compare(actual: Any, expected: Any, key: str) -> Iterator[str]:
         if isinstance(actual, Mapping) and isinstance(expected, Mapping):
             same_type = actual.get("type") == expected.get("type")
             for name in {**expected, **actual} if same_type else ["type"]:
                 yield from compare(actual.get(name), expected.get(name), f"{key}.{name}")
-        elif actual != expected:
+        elif actual != expected and key[1:] not in ignored:
             yield f"{key[1:]} is {actual!r:.60} instead of {expected!r:.60}"
 
     return list(compare(actual_config, expected_config, ""))

@@ -1,0 +1,45 @@
+"""A server on the loopback that stands in for the hosts of official checkpoints."""
+
+from contextlib import contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Answers from ``server.files``: path -> content, or content and the length to state."""
+
+    def do_GET(self):
+        self.server.requests.append(self.path)
+        if not self.path.startswith("/storage/"):  # as the releases of GitHub do
+            self.send_response(302)
+            self.send_header("Location", f"/storage{self.path}")
+            self.end_headers()
+            return
+        answer = self.server.files.get(self.path.removeprefix("/storage/").partition("?")[0])
+        if answer is None:
+            self.send_error(404)
+            return
+        content, length = answer if isinstance(answer, tuple) else (answer, len(answer))
+        self.send_response(200)
+        if length is not None:
+            self.send_header("Content-Length", str(length))
+        self.end_headers()
+        with suppress(ConnectionError):
+            self.wfile.write(content)
+
+    def log_message(self, *_):
+        pass
+
+
+@contextmanager
+def serve_files():
+    """Yield a server with ``url``, ``files`` and the paths of its ``requests``."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.url = f"http://127.0.0.1:{server.server_port}"
+        server.files = {}
+        server.requests = []
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
