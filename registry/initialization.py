@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import inspect
-import os
 import re
 import warnings
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
-from pickle import UnpicklingError
+from contextlib import contextmanager
 from typing import Any
 
 import torch
@@ -20,7 +18,7 @@ from torch.overrides import TorchFunctionMode
 
 from registry._compat.members import accepts
 from registry.errors import ConfigError, format_error
-from registry.io.external_weights import is_legacy_file, read_weights
+from registry.legacy_weights import legacy_files_in_mmengine
 
 # Their networks initialise themselves, and a second call of init_weights erases pretrained weights.
 SELF_INITIALIZING = ("timm", "transformers")
@@ -191,27 +189,6 @@ def _check_pretrained(
 
 
 @contextmanager
-def _reading_legacy_files() -> Iterator[None]:
-    """Let mmengine read local files from before torch 1.6, which torch refuses from 2.16 on."""
-    from mmengine.runner import CheckpointLoader  # slow to import
-
-    load_local = CheckpointLoader._get_checkpoint_loader("")
-
-    def load_from_local(filename: str, map_location: Any) -> Any:
-        path = os.path.expanduser(filename)
-        if is_legacy_file(path):
-            with suppress(UnpicklingError):  # torch may allow more than tensors
-                return read_weights(path)
-        return load_local(filename, map_location)
-
-    CheckpointLoader.register_scheme("", load_from_local, force=True)
-    try:
-        yield
-    finally:
-        CheckpointLoader.register_scheme("", load_local, force=True)
-
-
-@contextmanager
 def _initializing(path: str) -> Iterator[None]:
     """Let mmengine read its own checkpoints safely and quietly, and explain its errors."""
     logger = MMLogger.get_current_instance()
@@ -219,7 +196,7 @@ def _initializing(path: str) -> Iterator[None]:
     logger.setLevel("WARNING")  # or it lists every parameter on stdout
     allowed: list[Any] = [(_Placeholder, name) for name in MESSAGE_HUB_GLOBALS]
     try:
-        with torch.serialization.safe_globals(allowed), _reading_legacy_files():
+        with torch.serialization.safe_globals(allowed), legacy_files_in_mmengine():
             yield
     except Exception as error:
         reason = format_error(error)

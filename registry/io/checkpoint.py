@@ -24,7 +24,7 @@ from torch import Tensor, nn
 from registry._compat.members import accepts
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
-from registry.io.external_weights import is_legacy_file
+from registry.legacy_weights import is_legacy_file
 from registry.runtime import shell
 from registry.runtime.device import select_device
 

@@ -14,7 +14,8 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError, format_error
-from registry.io.external_weights import is_legacy_file, read_weights
+from registry.io.external_weights import read_weights
+from registry.legacy_weights import is_legacy_file
 from registry.runtime.progress import write_line
 
 T = TypeVar("T")

@@ -187,7 +187,7 @@ def test_no_code_is_read_from_data():
     modules = {"pickle", "cloudpickle", "dill", "marshal", "shelve"}
     for file, tree in trees():
         # their unpicklers refuse classes
-        if file in ("components/data/formats/hdf5.py", "registry/io/external_weights.py"):
+        if file in ("components/data/formats/hdf5.py", "registry/legacy_weights.py"):
             continue
         assert not banned & {name for name, _ in calls(tree)}, file
         assert not modules & {module.split(".")[0] for module in imports(tree)}, file
@@ -204,7 +204,8 @@ def test_only_tools_print():
 @pytest.mark.slow
 def test_one_file_knows_the_runner_of_mmengine():
     def knows(tree):
-        modules = (m for m in imports(tree) if not m.startswith("mmengine.runner.priority"))
+        independent = ("mmengine.runner.priority", "mmengine.runner.checkpoint")
+        modules = (m for m in imports(tree) if not m.startswith(independent))
         return any(module.startswith("mmengine.runner") for module in modules)
 
     assert files_that(knows, FILES) == {"registry/training/runner.py", "registry/training/loop.py"}

@@ -88,7 +88,12 @@ def run(
     from zoo.models.installed import install_hint
     from zoo.training.initial_weights import initial_weights
     from zoo.training.installed_start import with_installed_start
-    from zoo.training.rehearsal import ITERATIONS, conclude_rehearsal, rehearsal_config
+    from zoo.training.rehearsal import (
+        ITERATIONS,
+        conclude_rehearsal,
+        drop_impossible_scoring,
+        rehearsal_config,
+    )
 
     folder, init_root = Path(work_dir or default_work_dir(config)), None
     real_cfg = cfg
@@ -102,10 +107,12 @@ def run(
             return _join_parts(cfg, folder)
         if is_recipe(cfg) and "data" in cfg:
             return _run_recipe(cfg, folder, how)
-        if rehearse is None and "origins" in cfg:
-            with use_device(device):
-                init_distributed(launcher)  # all processes must choose the same start
-            cfg = with_installed_start(cfg, folder, resume)
+        with use_device(device):
+            init_distributed(launcher)  # all processes must choose the same config
+            if rehearse is None:
+                cfg = with_installed_start(cfg, folder, resume)
+            else:
+                cfg = drop_impossible_scoring(cfg)
         job = train_and_evaluate(
             cfg, folder, **how, init_root=init_root, find_weights=initial_weights
         )

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError
-from registry.io.external_weights import is_legacy_file
+from registry.legacy_weights import is_legacy_file
 from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
 NETWORKS = ("kp_detector", "generator")  # and "discriminator", in most files

@@ -13,12 +13,15 @@ from typing import Any
 import numpy as np
 
 from components.data.figure_rendering.skeleton import read_skeleton
+from registry._compat.former_recipe import config_to_start
 from registry.build import build, resolve
 from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
+from registry.training.dry_run import dry_run
 from registry.training.job import Job
+from zoo.errors import ZooError
 from zoo.models.installed import UNKNOWN_LICENSE
 from zoo.models.publishing.package_run import package_run
 from zoo.package.reader import check_publishable, open_package
@@ -88,24 +91,42 @@ def rehearsal_config(
     return load_config(short)
 
 
+def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
+    """Return a rehearsal's config; without its metrics, if they need more than figures have.
+
+    Raises:
+        ConfigError: its trial step fails without them too.
+    """
+    if "evaluate" not in cfg:
+        return cfg
+    try:
+        dry_run(config_to_start(cfg))
+    except ConfigError as error:
+        cfg = {key: value for key, value in cfg.items() if key != "evaluate"}
+        dry_run(config_to_start(cfg))
+        write_line(f"warning: generated figures cannot be scored by this config: {error}")
+    return cfg
+
+
 def conclude_rehearsal(job: Job, cfg: Mapping[str, Any], iterations: int) -> list[str]:
     """Package a finished rehearsal as ``publish`` would, and return lines on the real run.
 
     Args:
         job: the rehearsal.
         cfg, iterations: the resolved config and the steps of the real run.
-
-    Raises:
-        ZooError: the model could not be published.
     """
-    lines = ["rehearsal: this config has nothing to score on square images of figures"]
+    lines = ["rehearsal: nothing was scored, since the config has no metric for such figures"]
     if job.rows:
         lines = ["rehearsal: the scores are of generated figures, and say nothing of the method"]
         lines.append(f"rehearsal: {describe_scoring_memory(job, cfg)}")
     folder = job.work_dir / "package"
-    package_run(job.work_dir, folder, name="rehearsal", license=UNKNOWN_LICENSE, overwrite=True)
-    check_publishable(open_package(folder))
-    lines.append(f"rehearsal: {folder} loads and could be published; nothing was sent")
+    try:
+        package_run(job.work_dir, folder, name="rehearsal", license=UNKNOWN_LICENSE, overwrite=True)
+        check_publishable(open_package(folder))
+    except (ZooError, ConfigError) as error:
+        lines.append(f"warning: this model could not be published: {error}")
+    else:
+        lines.append(f"rehearsal: {folder} loads and could be published; nothing was sent")
     return lines + describe_speed(job.progress.records, iterations)
 
 
@@ -142,12 +163,12 @@ def _scored_joints(cfg: Mapping[str, Any]) -> list[str]:
     names = names if isinstance(names, Sequence) else ()  # else only its files know them
     if names and set(_figure_joints(names)) <= set(joints):
         return _figure_joints(names)
-    count = len(names) or cfg.get("num_landmarks", len(joints))
+    count = len(names) or cfg.get("num_keypoints") or cfg.get("num_landmarks", len(joints))
     for node in cfg["evaluate"]["metrics"].values():
         if node.get("landmarks") and not node.get("keypoints"):
             count = len(node["landmarks"])
             break
-        for key in ("keypoints", "eyes", "flip_pairs"):
+        for key in ("keypoints", "eyes", "reference", "flip_pairs"):
             if node.get(key):
                 count = max(count, 1 + int(np.hstack(node[key]).max()))
     return list(islice(cycle(joints), count))

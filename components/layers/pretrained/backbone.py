@@ -15,7 +15,8 @@ from components.layers.pretrained.transformers_backbone import TransformersBackb
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import ImageSize
 from registry.io.downloads import MissingWeightsError, call_with_timeout, hub_file
-from registry.io.external_weights import is_legacy_file, read_weights
+from registry.io.external_weights import read_weights
+from registry.legacy_weights import is_legacy_file
 
 HUB_PREFIX = "hf:"
 HUB_FILENAME = "model.safetensors"

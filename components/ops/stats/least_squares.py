@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
 
-from registry.type_aliases import Array
+Array = NDArray[Any]
 
 BLOCK_ROWS = 20_000
 MIN_SINGULAR_RATIO = 1e-6  # directions below this part of the largest one are float32 noise

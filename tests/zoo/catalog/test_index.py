@@ -327,7 +327,7 @@ def test_a_row_says_what_its_config_says(path):
     assert {result["value"] for result in entry.paper_results} <= numbers
     if any(result.get("recalled") for result in entry.paper_results):
         assert "recalled" in doc
-    official = re.search(r"Official checkpoint: keypoint-zoo convert (\w+)", doc)
+    official = re.search(r"Official checkpoint: keypoint-zoo (?:convert|pull) (\w+)", doc)
     released = entry.download and entry.converter in ("fomm", "monkeynet", "tpsm")
     assert (entry.converter if released else None) == (official and official[1])
 

@@ -9,10 +9,12 @@ import torch
 import zoo
 from registry import load_config
 from registry.build import build_model
+from registry.errors import ConfigError
 from registry.io import checkpoint
 from tests.support.readers import simple_h36m
 from zoo.catalog import index
 from zoo.cli import main
+from zoo.errors import ZooError
 from zoo.training.installed_start import with_installed_start
 
 pytestmark = pytest.mark.slow
@@ -82,5 +84,5 @@ def test_a_run_starts_from_it_and_resumes_without_it(regressor):
 def test_the_official_file_itself_is_sent_to_convert(is_zip):
     state = {"model.0.weight": torch.ones(1)}
     torch.save(state, "580000_net_regressor.pth", _use_new_zipfile_serialization=is_zip)
-    with pytest.raises(Exception, match="keypoint-zoo convert SOURCE FILE"):
+    with pytest.raises((ConfigError, ZooError), match="keypoint-zoo convert SOURCE FILE"):
         zoo.load("580000_net_regressor.pth")

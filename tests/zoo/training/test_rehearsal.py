@@ -11,6 +11,7 @@ from components.datasets.simple_h36m import JOINT_NAMES
 from registry import build, load_config
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
+from tests.support.runs import SHORTEST, write_config
 from zoo.cli import main
 from zoo.training import rehearsal
 from zoo.training.rehearsal import describe_speed, rehearsal_config
@@ -54,6 +55,14 @@ def test_the_time_of_the_real_run_follows_from_the_usual_step():
     assert (
         "400,000 steps of the real run would take 10.0 days" in describe_speed(records, 400_000)[0]
     )
+
+
+@pytest.mark.slow
+def test_a_metric_that_figures_cannot_serve_costs_only_the_scores(tmp_path, capsys):
+    metric = {"type": "metrics/keypoint_error"}  # of three landmarks, against all joints
+    cfg = load_config(write_config(tmp_path, text=SHORTEST), {"evaluate.metrics.named": metric})
+    assert "evaluate" not in rehearsal.drop_impossible_scoring(rehearsal_config(cfg, None))
+    assert "3 landmarks but" in capsys.readouterr().err
 
 
 def test_a_config_that_needs_labels_is_refused():

@@ -85,9 +85,7 @@ def test_pull_installs_them_with_the_authors_settings(server, networks, monkeypa
     assert (model.motion.align_corners, model.decoder.align_corners) == (True, True)
     assert model.decoder.last.weight.equal(networks["generator"]["final.weight"])
     assert zoo.verify("copy").ok
-    metric = {"metrics": {"l1": {"type": "metrics/l1"}}, "max_items": 2}
-    options = {f"evaluate.{key}": value for key, value in metric.items()}
-    assert score("fomm-vox", options=options)[0]["n"] == 2
+    assert score("fomm-vox", protocols=["fomm_puppets:l1"])[0]["value"] > 0
 
     server.requests.clear()
     assert main(["pull", "fomm-vox"]) == 0
