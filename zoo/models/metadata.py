@@ -253,7 +253,7 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
     candidates = [cfg["model"].get("flip_pairs"), *(metric.get("flip_pairs") for metric in metrics)]
     candidates += getattr(annotated_dataset, "flip_pairs", ()), cfg.get("flip_pairs")
     flip_pairs = next((pairs for pairs in candidates if pairs), ())
-    if not len(names) == len(set(names)) == count:  # generated figures may repeat a joint
+    if len(names) != count:
         names = tuple(f"{'fg' if groups else 'kp'}{k:02d}" for k in range(count))
     return {
         "count": count,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from itertools import cycle, islice
 from pathlib import Path
 from statistics import median
@@ -70,6 +71,8 @@ def rehearsal_config(
         names = getattr(resolve(prior["type"], "data.prior"), "keypoint_names", ())
         drawn = {**figures, "split": "prior", "clips": 2000, "keypoints": _figure_joints(names)}
         new["prior"] = drawn if names else prior
+        if names:  # a package needs distinct names, and the figure's joints repeat
+            short.setdefault("keypoint_names", list(names))
     short["data"] = new
     short.pop("evaluate", None)
     if data.get("test") and isinstance(size, int) and (metrics := _rehearsed_metrics(cfg)):
@@ -92,19 +95,17 @@ def rehearsal_config(
 
 
 def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
-    """Return a rehearsal's config; without its metrics, if they need more than figures have.
-
-    Raises:
-        ConfigError: its trial step fails without them too.
-    """
+    """Return a rehearsal's config; without its metrics, if they need more than figures have."""
     if "evaluate" not in cfg:
         return cfg
     try:
         dry_run(config_to_start(cfg))
     except ConfigError as error:
-        cfg = {key: value for key, value in cfg.items() if key != "evaluate"}
-        dry_run(config_to_start(cfg))
-        write_line(f"warning: generated figures cannot be scored by this config: {error}")
+        unscored = {key: value for key, value in cfg.items() if key != "evaluate"}
+        with suppress(ConfigError):  # the run itself explains a fault that lies elsewhere
+            dry_run(config_to_start(unscored))
+            write_line(f"warning: generated figures cannot be scored by this config: {error}")
+            return unscored
     return cfg
 
 
