@@ -182,8 +182,7 @@ def _exchange_addresses(
     store: Any, address: str, rank: int, world_size: int, deadline: float
 ) -> list[str]:
     """Return the address of every process; raise TimeoutError if one has not come in time."""
-    attempt = os.environ.get("TORCHELASTIC_RESTART_COUNT", "0")
-    keys = [f"keypoint-zoo/{attempt}/address/{peer}" for peer in range(world_size)]
+    keys = [f"keypoint-zoo/address/{peer}" for peer in range(world_size)]
     store.set(keys[rank], address)
     for peer, key in enumerate(keys):
         while not store.check([key]):

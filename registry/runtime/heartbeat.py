@@ -79,6 +79,8 @@ class Heartbeat(threading.Thread):
         failure: which process failed and how; empty while all are running.
     """
 
+    _has_left = False
+
     def __init__(self, rank: int, world_size: int) -> None:
         super().__init__(name="heartbeat", daemon=True)
         self.rank, self.world_size = rank, world_size
@@ -118,7 +120,7 @@ class Heartbeat(threading.Thread):
             self._beat()
 
     def wait_for_peers(self) -> None:
-        """Return once every other process has called this too, or is silent for the timeout."""
+        """End the thread once every process has called this, or is silent for the timeout."""
         self.position = (0, STAGES.index("leaving"))
         start = time.monotonic()
         unseen = _Peer(_Status(), start, start)
@@ -126,12 +128,17 @@ class Heartbeat(threading.Thread):
             peers = [self.peers.get(rank, unseen) for rank in range(self.world_size)]
             working = [peer for peer in peers if peer.status.position != self.position]
             if all(time.monotonic() - peer.last_beat > self.timeout for peer in working):
-                return
+                break
             time.sleep(HEARTBEAT_INTERVAL_S / 10)
+        # A thread that is within torch's store when Python exits would abort the process.
+        self._has_left = True
+        self.join()
 
     def run(self) -> None:
         """Exchange heartbeats until a process fails; then exit unless the main thread reacts."""
         while not self.failure:
+            if self._has_left:
+                return
             time.sleep(HEARTBEAT_INTERVAL_S)
             try:
                 self._beat()

@@ -91,7 +91,7 @@ def _takes_official(entry: Entry, options: dict[str, Any]) -> bool:
 
 
 def _install_official(entry: Entry, options: dict[str, Any]) -> None:
-    from zoo.convert.install import install_official
+    from zoo.convert import install_official
     from zoo.hub.download import is_offline
     from zoo.package.writer import check_destination
 

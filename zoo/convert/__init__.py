@@ -5,6 +5,7 @@ Whoever has the right to the weights runs this once; everyone else loads the pac
 
 from __future__ import annotations
 
+import tempfile
 from contextlib import suppress
 from hashlib import sha256
 from importlib import import_module
@@ -14,7 +15,15 @@ from typing import TYPE_CHECKING, Any
 from registry.errors import ConfigError, did_you_mean
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_file
+from registry.runtime.progress import write_line
+from zoo.catalog.entry import Entry
+from zoo.catalog.missing_weights import describe_manual_download, describe_terms
+from zoo.errors import DownloadError
+from zoo.models import installed
+from zoo.models.installed.matching import CONVERTED_PREFIX, NOTHING_INSTALLED
+from zoo.package.reader import open_package
 from zoo.package.schema import check_license
+from zoo.package.writer import check_destination
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -78,9 +87,7 @@ def convert(
         with local_checkpoint(file) as path:
             return _write_safetensors(load(source, path), out, license, overwrite)
     from zoo.convert.target import choose_target
-    from zoo.models.installed.matching import CONVERTED_PREFIX
     from zoo.models.publishing.save import save
-    from zoo.package.writer import check_destination
 
     target = choose_target(source, config, is_remote(file) or Path(file).is_file())
     if is_remote(file):
@@ -105,6 +112,42 @@ def convert(
     return save(
         model, out, name=target.name, license=license, cfg=target.cfg, training=training, **options
     )
+
+
+def install_official(entry: Entry) -> Path:
+    """Install the weights at the direct address of an entry, and return their folder.
+
+    Raises:
+        DownloadError: the address does not give a checkpoint of this model; nothing is installed.
+        OSError: the folder of installed weights cannot be written.
+    """
+    assert entry.converter is not None
+    check_destination(installed.package_folder(entry.name), overwrite=True)
+    url = entry.checkpoint["url"]
+    terms = describe_terms(entry)
+    write_line(terms)
+    if digest := entry.checkpoint.get("sha256"):
+        location = f"{url}#sha256={digest}"
+    else:
+        location = url
+        write_line("No digest of this file is known, so it is checked only for its form.")
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary, entry.name)
+        try:
+            convert(
+                entry.converter,
+                location,
+                folder,
+                license=installed.UNKNOWN_LICENSE,
+                config=entry.name,
+                notes=terms,
+            )
+        except (DownloadError, ConfigError) as error:
+            message = f"{error} {NOTHING_INSTALLED}"
+            if set(entry.download) - {url}:
+                message += f" There is another way. {describe_manual_download(entry)}"
+            raise DownloadError(message) from error
+        return installed.install(open_package(folder), entry.name, f"checkpoint {url}")
 
 
 def load(source: str, file: str | Path) -> dict[str, Tensor]:

@@ -184,7 +184,7 @@ def _read_package(
 
 def _read_edited_card(file: Path, manifest: Mapping[str, Any]) -> bytes | None:
     """Return a card that differs from the manifest; None if it is the same, or is damaged."""
-    if file.stat().st_size > MAX_SMALL_FILE_BYTES:
+    if not file.is_file() or file.stat().st_size > MAX_SMALL_FILE_BYTES:
         return None
     card = file.read_bytes()
     blob_name = file.resolve().name  # the Hub's cache names a file by git's hash of its content
@@ -299,7 +299,7 @@ def _read_verified(file: Path, record: Mapping[str, Any], where: str) -> Buffer:
         if sha256 == expected_sha256:
             return data
         problem = f"its sha256 is {sha256[:8]}... instead of {expected_sha256[:8]}..."
-    if file.suffix != ".safetensors":
+    if file.suffix != ".safetensors" and file.is_file():
         restored = file.read_bytes().replace(b"\r\n", b"\n")
         if size > len(restored) and hashlib.sha256(restored).hexdigest() == expected_sha256:
             raise IntegrityError(

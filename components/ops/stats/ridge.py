@@ -36,7 +36,7 @@ def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array]
     Returns:
         (N, J, 2); NaN for keypoints that are never annotated.
     """
-    annotated = np.isfinite(truth).all(axis=-1)
+    annotated = np.asarray(np.isfinite(truth).all(axis=-1))
     predictions = np.full((count, *truth.shape[1:]), np.nan)
     keypoints_by_pattern = defaultdict(list)
     for keypoint, rows in enumerate(annotated.T):
@@ -44,7 +44,7 @@ def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array]
     for _, keypoints in sorted(keypoints_by_pattern.items()):
         rows = annotated[:, keypoints[0]]
         if rows.any():
-            targets = truth[np.ix_(rows, keypoints)].reshape(rows.sum(), -1)
+            targets = truth[np.ix_(rows, np.array(keypoints))].reshape(rows.sum(), -1)
             predictions[:, keypoints] = predict(rows, targets).reshape(count, len(keypoints), 2)
     return predictions
 

@@ -93,6 +93,10 @@ def test_torchrun_with_its_endpoint_on_the_second_node(start_on_node, tmp_path):
     for process in [start_on_node(node, [*torchrun, *TRAIN]) for node in range(2)]:
         finish(process)
     assert json.loads((tmp_path / "run/metrics.json").read_text())[0]["n"] == 8
+    predict = ["-m", "zoo", "predict", "run", "run/held_out.gif", "--out", "results"]
+    for process in [start_on_node(node, [*torchrun, *predict]) for node in range(2)]:
+        finish(process)
+    assert list((tmp_path / "results").glob("held_out*.csv"))
 
 
 @pytest.mark.exhaustive
@@ -132,7 +136,6 @@ def test_a_first_node_that_never_comes_is_named(launcher_store, monkeypatch):
 @pytest.mark.slow
 def test_independent_processes_wait_for_each_other(launcher_store, monkeypatch):
     monkeypatch.setattr(heartbeat, "HEARTBEAT_INTERVAL_S", 0.02)
-    monkeypatch.setattr(heartbeat, "GRACE_PERIOD_S", 0)
     beats = [heartbeat.Heartbeat(rank, 2) for rank in range(2)]
     for each in beats:
         each.end()
@@ -143,6 +146,3 @@ def test_independent_processes_wait_for_each_other(launcher_store, monkeypatch):
     beats[1].wait_for_peers()
     waiting.join(30)
     assert not waiting.is_alive()
-    for each in beats:
-        each.failure = "the test is over"
-        each.join()

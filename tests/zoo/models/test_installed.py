@@ -20,10 +20,10 @@ from tests.support.hub_server import serve
 from tests.support.official.checkpoints import write_config, write_fomm
 from tests.support.official.golden_file import Golden
 from tests.support.zoo_packages import tiny_model
-from zoo import convert
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.cli import app as app_module
+from zoo.convert.target import choose_target
 from zoo.errors import (
     AmbiguousReferenceError,
     InstallRefusedError,
@@ -278,7 +278,7 @@ def test_a_keypointgan_folder_is_the_model_and_a_file_its_regressor(tmp_path):
     (tmp_path / "580000_net_regressor.pth").touch()
     for path, name in (("", "h36m"), ("580000_net_regressor.pth", "h36m-regressor")):
         assert (
-            convert._resolve_config("keypointgan", None, tmp_path / path)[0]
+            choose_target("keypointgan", None, (tmp_path / path).is_file()).name
             == f"keypointgan-{name}"
         )
 
