@@ -124,6 +124,14 @@ def test_a_node_that_never_comes_is_named(launcher_store):
 
 
 @pytest.mark.slow
+def test_without_torchrun_the_first_node_gives_up_too(launcher_store, monkeypatch):
+    monkeypatch.delenv("TORCHELASTIC_USE_AGENT_STORE")
+    monkeypatch.setenv("MASTER_PORT", "0")  # any free one
+    with pytest.raises(RunError, match="did not find each other within 0:00:01"):
+        distributed.init_distributed("pytorch")
+
+
+@pytest.mark.slow
 def test_a_first_node_that_never_comes_is_named(launcher_store, monkeypatch):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
