@@ -35,6 +35,7 @@ from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.results_table import RIDGE_KEY
 from registry.field_checks import find_missing_field
 from registry.io.atomic import atomic_write
+from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
 from registry.typecheck import is_shipped
@@ -43,6 +44,8 @@ if TYPE_CHECKING:
     from registry.protocols import BatchPredictor, Metric
 
     Metrics = dict[str, Metric]
+
+RELEASE_EVERY = 20  # batches
 
 
 def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
@@ -183,9 +186,11 @@ def _iter_split(
     dataset, workers = datasets(name), parse_section(cfg, "data").workers
     indices = evenly_spaced(len(dataset), limit)
     with progress_bar(len(indices), f"evaluating on data.{name}") as progress:
-        for arrays in iter_batches(
-            dataset, indices, parse_section(cfg, "evaluate").batch_size, workers
-        ):
+        batch_size = parse_section(cfg, "evaluate").batch_size
+        for number, arrays in enumerate(iter_batches(dataset, indices, batch_size, workers), 1):
+            # The small results that are kept lie between freed images, whose gaps would add up.
+            if number % RELEASE_EVERY == 0:
+                release_freed_memory()
             yield to_batch(arrays, device)
             progress.update(len(next(iter(arrays.values()))))
 

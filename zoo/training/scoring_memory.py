@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 
+from components.data.media.image_spool import MAX_MEMORY_BYTES
 from components.ops.stats.ridge import MAX_FIT_FRAMES
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
@@ -70,7 +71,8 @@ def estimate_growth(
         sizes.append(size)
     baselines = BASELINE_BYTES * min(frames.get("fit", 0), MAX_FIT_FRAMES)
     working = max(WORKING_COPIES * max(sizes), baselines)  # one is freed before the other begins
-    return NUM_NETWORKS * sum(sizes) + working + INDEX_BYTES * sum(frames.values())
+    images = MAX_MEMORY_BYTES * len(frames)  # at most; the baselines keep the rest on the disk
+    return NUM_NETWORKS * sum(sizes) + working + images + INDEX_BYTES * sum(frames.values())
 
 
 def peak_memory() -> int:
