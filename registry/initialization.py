@@ -18,6 +18,7 @@ from torch.overrides import TorchFunctionMode
 
 from registry._compat.members import accepts
 from registry.errors import ConfigError, format_error
+from registry.legacy_weights import legacy_files_in_mmengine
 
 # Their networks initialise themselves, and a second call of init_weights erases pretrained weights.
 SELF_INITIALIZING = ("timm", "transformers")
@@ -195,7 +196,7 @@ def _initializing(path: str) -> Iterator[None]:
     logger.setLevel("WARNING")  # or it lists every parameter on stdout
     allowed: list[Any] = [(_Placeholder, name) for name in MESSAGE_HUB_GLOBALS]
     try:
-        with torch.serialization.safe_globals(allowed):
+        with torch.serialization.safe_globals(allowed), legacy_files_in_mmengine():
             yield
     except Exception as error:
         reason = format_error(error)

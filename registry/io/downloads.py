@@ -15,11 +15,13 @@ from torch import Tensor
 
 from registry.errors import ConfigError, format_error
 from registry.io.external_weights import read_weights
+from registry.legacy_weights import is_legacy_file
 from registry.runtime.progress import write_line
 
 T = TypeVar("T")
 
 STALL_SECONDS = 20.0  # without a received byte; then a host counts as unreachable
+CONFIG_ADVICE = "A config also takes the file as weights=."
 
 
 class MissingWeightsError(ConfigError):
@@ -88,7 +90,7 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
         raise MissingWeightsError(
             f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
             f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here. "
-            "A config also takes the file as weights=."
+            f"{CONFIG_ADVICE}"
         ) from error
 
 
@@ -123,6 +125,9 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
     except MemoryError:
         raise
     except Exception as error:  # of urllib, of the hash check, or of reading the file
+        if is_legacy_file(file):  # which torch may have refused for its format alone
+            with suppress(Exception):
+                return dict(read_weights(file))
         if file.is_file():
             raise MissingWeightsError(
                 f"cannot read the cached {name} weights '{file}': {format_error(error)}. "

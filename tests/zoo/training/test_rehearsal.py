@@ -5,11 +5,13 @@ import json
 import numpy as np
 import pytest
 
+import zoo
 from components.data.media.video_writer import write_video
 from components.datasets.simple_h36m import JOINT_NAMES
 from registry import build, load_config
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
+from tests.support.runs import SHORTEST, write_config
 from zoo.cli import main
 from zoo.training import rehearsal
 from zoo.training.rehearsal import describe_speed, rehearsal_config
@@ -55,14 +57,25 @@ def test_the_time_of_the_real_run_follows_from_the_usual_step():
     )
 
 
+@pytest.mark.slow
+def test_a_metric_that_figures_cannot_serve_costs_only_the_scores(tmp_path, capsys):
+    metric = {"type": "metrics/keypoint_error"}  # of three landmarks, against all joints
+    cfg = load_config(write_config(tmp_path, text=SHORTEST), {"evaluate.metrics.named": metric})
+    assert "evaluate" not in rehearsal.drop_impossible_scoring(rehearsal_config(cfg, None))
+    assert "3 landmarks but" in capsys.readouterr().err
+
+
 def test_a_config_that_needs_labels_is_refused():
     with pytest.raises(ConfigError, match="pairs of unlabelled frames"):
         rehearsal_config(load_config("named_frames"), None)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
-    ("name", "has_clip"), [("keypointgan_h36m", False), ("factorized_bbc", True)]
+    ("name", "has_clip"),
+    [
+        pytest.param("keypointgan_h36m", False, marks=pytest.mark.slow),
+        pytest.param("factorized_bbc", True, marks=pytest.mark.exhaustive),
+    ],
 )
 def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
@@ -74,5 +87,10 @@ def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, c
     assert not main(
         ["train", name, "--rehearse", *["clip.mp4"] * has_clip, "--cfg-options", *options]
     )
-    assert "steps of the real run would take" in capsys.readouterr().out
+    said = capsys.readouterr().out
+    assert "steps of the real run would take" in said
+    assert "GB of memory" in said
+    package = zoo.load(f"work_dirs/{name}_rehearsal/package").package
+    scored = {row["protocol"] for row in package.evaluation["results"]}
+    assert scored >= load_config(name)["evaluate"]["metrics"].keys()
     assert [each.name for each in (tmp_path / "work_dirs").glob("[!.]*")] == [f"{name}_rehearsal"]
