@@ -73,7 +73,8 @@ class KeypointBaselines:
             return
         kept = slice(-self._num_offered % self._stride, None, self._stride)
         self._fit_frames.add(batch, self._num_offered, kept)
-        self._fit_keypoints.append(batch.keypoints[kept].cpu().double().numpy())
+        # a copy, since the tensor behind a view would fragment the heap
+        self._fit_keypoints.append(batch.keypoints[kept].cpu().double().numpy().copy())
         self._num_offered += len(batch.keypoints)
         while len(self._fit_frames.names) > MAX_FIT_FRAMES:
             self._stride *= 2

@@ -7,7 +7,7 @@ poses of other individuals, in the same view and crop; their images are not need
 --cfg-options data.train.root=CLIPS data.prior.source=poses.csv data.prior.size=640,480
 The size is that of the poses' images. Names, sides and limbs come from the poses, and
 data.prior.skeleton=FILE names other limbs. With data/labelled, it is also scored.
-It downloads DINOv2-small once (88 MB, Apache-2.0), and takes about twelve minutes on one core.
+It downloads DINOv2-small once (88 MB, Apache-2.0), and takes under 15 minutes on one core.
 Differences from the paper:
 - The encoder is a small head on frozen features. It gives points, not a skeleton image, and seeks
   each of them near its usual place in the poses. So there is no regressor to train first.
@@ -62,7 +62,7 @@ losses = dict(
     critic=dict(type="losses/critic"),
     centre=dict(type="losses/prior_centre", weight=2.0, warmup=300),
     concentration=dict(type="losses/concentration", weight=0.003),
-    flow=dict(type="losses/flow_points", squared=False, variance=0.001, warmup=200),
+    flow=dict(type="losses/flow_points", squared=False, variance=0.001, warmup=500),
 )
 data = dict(
     train=dict(
@@ -86,12 +86,12 @@ data = dict(
     transforms=[dict(type="transforms/flip_pair", time=False, flip_pairs=())],
 )
 train = dict(
-    iterations=600,
+    iterations=1000,
     batch_size=16,
     lr=4e-3,
     betas=(0.5, 0.99),
-    lr_factors=((0, 0.04), (60, 1.0), (180, 1.0), (600, 0.01)),
-    panels_every=300,
-    checkpoint_every=300,
+    lr_factors=((0, 0.04), (100, 1.0), (300, 1.0), (1000, 0.01)),
+    panels_every=500,
+    checkpoint_every=500,
 )
 evaluate = dict(metrics=dict(direct=dict(type="metrics/keypoint_error")))

@@ -18,6 +18,7 @@ from registry.type_aliases import Array
 Normaliser = Literal["image", "eyes", "pixels"]
 Eyes = Sequence[int | Sequence[int]]
 UNITS = {"image": "% of image", "eyes": "% of eye distance", "pixels": "px"}
+MAX_BLOCK_ROWS = 2**14
 _MIN_EYE_DISTANCE = 1 / 64  # eyes closer to each other than one pixel of 128 are not a usable unit
 
 
@@ -46,6 +47,16 @@ def get_landmarks(outputs: Outputs) -> Landmarks:
 def to_numpy(tensor: Tensor) -> Array:
     """Return a tensor as a float64 array."""
     return tensor.detach().cpu().double().numpy()
+
+
+def append_batch(batches: list[Array], rows: Array) -> None:
+    """Append the rows of a batch, after joining earlier batches into blocks of growing size.
+
+    Thousands of small arrays would lie between freed images, and keep the heap from reusing these.
+    """
+    while len(batches) > 1 and len(batches[-2]) <= len(batches[-1]) < MAX_BLOCK_ROWS:
+        batches[-2:] = [np.concatenate(batches[-2:])]
+    batches.append(rows)
 
 
 def isotropic_scales(batch: Batch) -> Array:
@@ -202,9 +213,9 @@ class KeypointScore:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""
         targets = to_numpy(need(batch, "keypoints", "an annotated dataset (data.test)"))
-        self.predictions.append(to_numpy(get_landmarks(outputs).xy))
-        self.targets.append(targets)
-        self.image_sizes.append(self._image_sizes(batch, targets))
+        append_batch(self.predictions, to_numpy(get_landmarks(outputs).xy))
+        append_batch(self.targets, targets)
+        append_batch(self.image_sizes, self._image_sizes(batch, targets))
         self.names += item_names(batch, len(targets))
 
     def _image_sizes(self, batch: Batch, targets: Array) -> Array:

@@ -16,6 +16,7 @@ from components.metrics._base import (
     Eyes,
     KeypointScore,
     Normaliser,
+    append_batch,
     get_landmarks,
     item_names,
     select_points,
@@ -116,8 +117,8 @@ class Regression(KeypointScore):
         """Add a batch of ``data.fit``."""
         targets = need(batch, "keypoints", "an annotated dataset (data.fit)")
         flip_order(targets.shape[1], self.flip_pairs)  # fail early on invalid pairs
-        self.fit_targets.append(_to_compact_array(targets))
-        self.fit_predictions.append(_to_compact_array(get_landmarks(outputs).xy))
+        append_batch(self.fit_targets, _to_compact_array(targets))
+        append_batch(self.fit_predictions, _to_compact_array(get_landmarks(outputs).xy))
         self.fit_names += item_names(batch, len(targets))
 
     def matched(self) -> tuple[Array, Array]:
