@@ -16,7 +16,7 @@ from torch import Tensor
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
-from components.data.media.files import is_image
+from components.data.media.files import is_heif, is_image
 from components.data.media.images import read_frame
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress
@@ -161,7 +161,7 @@ def _list_images(source: Any) -> Any:
     for t, item in enumerate(items):
         if is_path(item):
             check_exists(path := Path(item))
-            if path.is_dir() or not is_image(path):
+            if path.is_dir() or not (is_image(path) or is_heif(path)):
                 raise ValueError(
                     f"a list holds the frames of one recording, but '{path}' is no image. For "
                     "several recordings, use zoo.predict_recordings, which yields their tracks."

@@ -9,7 +9,7 @@ from components.data.media.skipped_files import report_skipped
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.prepared import PreparedRecording
-from zoo.recordings.recording import ImageRecording, Recording, VideoRecording
+from zoo.recordings.recording import ImageRecording, Recording, VideoRecording, is_single_image
 
 
 def expand_folder_of_videos(path: Path) -> list[Path]:
@@ -39,7 +39,7 @@ def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list
         OSError: the input is none of these, or such a recording is gone.
     """
     if not is_prepared(path):
-        if path.is_dir() or is_image(path):
+        if path.is_dir() or is_single_image(path):
             return [ImageRecording(path)]
         return [VideoRecording(path, None if full_size else preprocess)]
     # each frame is read once, so a cache would only take memory

@@ -18,7 +18,7 @@ from numpy.typing import NDArray
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions
 from components.data.media.downscale import MIN_PIXELS, iter_downscaled
-from components.data.media.files import VIDEO_SUFFIXES, is_image, natural_sort_key
+from components.data.media.files import VIDEO_SUFFIXES, is_heif, is_image, natural_sort_key
 from components.data.media.images import read_frame, read_image
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
@@ -339,7 +339,7 @@ def complete_sizes(sizes: Array) -> Array:
 
 def is_single_image(path: Path) -> bool:
     """Return whether a path is one image, unlike a folder, a video or a multi-page TIFF."""
-    return not path.is_dir() and is_image(path)
+    return not path.is_dir() and (is_image(path) or is_heif(path))
 
 
 def check_exists(path: Path) -> None:

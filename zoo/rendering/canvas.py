@@ -25,6 +25,7 @@ from registry.contract import Layers, Outputs, need
 from registry.errors import ConfigError
 from registry.image_size import aspect_of
 from zoo.models.preprocess import Preprocess
+from zoo.models.suitability import warn_if_stretched, warn_if_unusual
 from zoo.rendering.display_aspect import Image, display_size, resize
 
 LAYERS = ("mask", "foreground", "background")
@@ -73,6 +74,13 @@ class Drawing:
             aspect = aspect_of(preprocess.image_size)
             return Canvas(picture, source_window(size, preprocess.fit, preprocess.crop, aspect))
         return SquareCanvas(*preprocess.fitted(picture))
+
+    def check(self, pictures: Sequence[Image], name: str | Path, hint: str = "") -> None:
+        """Warn if the pictures of an input do not suit the model; ``hint`` tells how to crop."""
+        size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
+        warn_if_stretched(self._model, size, str(name), hint)
+        seen = [self.preprocess.fitted(picture)[0] for picture in pictures]
+        warn_if_unusual(self._model, seen, str(name))
 
     def reopen(self, fitted: tuple[Image, NDArray[Any]], read: Callable[[], Image]) -> Canvas:
         """Return a canvas from what ``preprocess.fitted`` gave, or else ``read`` its picture."""

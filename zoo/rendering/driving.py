@@ -9,8 +9,8 @@ from pathlib import Path
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.displayed import iter_displayed
 from components.data.media.files import is_image
-from components.data.media.frame_iterators import iter_readable_frames
 from components.data.media.skipped_files import report_all_but_images
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
@@ -42,7 +42,7 @@ class DrivingVideo:
 
     def __iter__(self) -> Iterator[Image]:
         if self._reader is None:
-            return iter_readable_frames(self.path, self.errors)
+            return iter_displayed(self.path, self.errors)
         return iter(self._reader)
 
     @property

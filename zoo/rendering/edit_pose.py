@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import torch
 
+from components.data.media.displayed import iter_displayed
 from components.data.media.resize import to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
-from components.data.media.video import iter_frames
 from components.steps.rendering import as_renders, find_poses
 from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
@@ -65,15 +65,19 @@ class Editor:
         inputs = list(inputs)
         for path in inputs:
             report_all_but_images(Path(path))
-        fitted = (
-            (*self._drawing.preprocess.fitted(frame), (path, position))
-            for path in inputs
-            for position, frame in enumerate(iter_frames(path))
-        )
+        fitted = chain.from_iterable(map(self._iter_fitted, inputs))
         self.frames, self.affines, self._origins = zip(*islice(fitted, MAX_FRAMES))
         self._canvas = lru_cache(maxsize=8)(self._open_canvas)
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
+
+    def _iter_fitted(self, path: str | Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
+        """Yield each frame of an input as the model sees it, with its affine and its origin."""
+        for position, frame in enumerate(iter_displayed(path)):
+            image, affine = self._drawing.preprocess.fitted(frame)
+            if not position:
+                self._drawing.check([frame], path)
+            yield image, affine, (path, position)
 
     @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
@@ -84,7 +88,7 @@ class Editor:
         path, position = self._origins[number]
         return self._drawing.reopen(
             (self.frames[number], self.affines[number]),
-            lambda: next(islice(iter_frames(path), position, None)),
+            lambda: next(islice(iter_displayed(path), position, None)),
         )
 
     @torch.no_grad()

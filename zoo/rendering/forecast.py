@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
 
-from components.data.media.video import iter_frames
+from components.data.media.displayed import iter_displayed
 from components.layers.condition import Choice, find_condition
 from components.visualization.images import BORDER_COLOURS
 from registry.errors import ConfigError
@@ -65,10 +65,11 @@ def forecast(
         raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
     options = {} if layer is None else {"condition": layer.parse(condition, 1)}
     drawing, fps = Drawing(model, ref, box), DrivingVideo(clip).fps
-    context = list(deque(iter_frames(clip), maxlen=model.frames))
+    context = list(deque(iter_displayed(clip), maxlen=model.frames))
     if len(context) < model.frames:
         raise ValueError(f"'{clip}' has {len(context)} frames, but {ref} must see {model.frames}.")
     canvas = drawing.canvas(context[-1])
+    drawing.check(context, clip)
     seen = (drawing.canvas(frame).picture for frame in context)
     predicted = map(canvas.paste, drawing.forecast(context, canvas, frames, **options))
     output = (

@@ -9,7 +9,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 
-from components.data.media.frame_iterators import iter_readable_frames
+from components.data.media.displayed import iter_displayed
 from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_image
 from components.data.motion.autocrop import autocrop
 from components.data.motion.blobs import mask_blobs
@@ -35,7 +35,7 @@ class SubjectWindows:
     """
 
     def __init__(self, path: Path, fps: float, crop_scale: float | None) -> None:
-        found = autocrop(lambda: iter_readable_frames(path), fps, crop_scale or DEFAULT_CROP_SCALE)
+        found = autocrop(lambda: iter_displayed(path, set()), fps, crop_scale or DEFAULT_CROP_SCALE)
         if found.crops is None:
             raise ValueError(
                 f"--crop finds no subject to follow in '{path}': {' '.join(found.notes)} Leave "
@@ -54,7 +54,7 @@ class SubjectWindows:
             self._boxes[crop.start :] = crop.boxes[-1]
             self._boxes[crop.start : crop.start + len(crop.boxes)] = crop.boxes
         self._scene, self._threshold = found.scene, found.threshold
-        self._shape = next(iter_readable_frames(path)).shape
+        self._shape = next(iter_displayed(path, set())).shape
 
     def window(self, number: int) -> Crop:
         """Return the window (left, top, width, height) of a frame."""

@@ -26,6 +26,8 @@ _VIDEO_SIGNATURE = re.compile(
     rb"|\x06\x0e\x2b\x34|YUV4MPEG2|\0{2,3}\x01[^\0]|(G.{187}){4}|(.{4}G.{187}){4}",
     re.DOTALL,
 )
+# The brands of HEIF's still images. AVIF has the general ones too, and OpenCV reads it.
+_HEIF_SIGNATURE = re.compile(rb".{4}ftyp(hei[cxms]|mif1(?!.*avif))", re.DOTALL)
 RECOPY_HINT = "Copy or download it again, or move it away."
 
 
@@ -57,6 +59,11 @@ def is_video(path: Path) -> bool:
 def has_video_signature(path: Path) -> bool:
     """Return whether a file begins like a common video format, whatever its suffix."""
     return bool(_VIDEO_SIGNATURE.match(read_signature(path, 1024)))
+
+
+def is_heif(path: Path) -> bool:
+    """Return whether a path is a HEIC or HEIF photograph, judged by its content."""
+    return path.is_file() and bool(_HEIF_SIGNATURE.match(read_signature(path, 32)))
 
 
 def is_still_image(path: Path) -> bool:

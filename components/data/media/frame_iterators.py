@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,20 +11,28 @@ from components.data.media.images import read_frame
 from components.data.media.video import VideoReader, iter_frames
 
 
-def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
+def list_images(path: Path) -> list[Path]:
+    """Return the images of a folder in natural order; none if the path is no folder."""
+    return sorted(filter(is_image, path.iterdir()), key=natural_sort_key) if path.is_dir() else []
+
+
+def iter_images(
+    paths: Sequence[str | Path], read: Callable[[Any], Any] | None = None
+) -> Iterator[Any]:
     """Yield the image of each path, or the error that occurred."""
     for path in paths:
         try:
-            yield read_frame(path)
+            yield (read or read_frame)(path)
         except (OSError, ValueError) as error:
             yield error
 
 
-def iter_readable_frames(path: Path, errors: set[str] | None = None) -> Iterator[Any]:
+def iter_readable_frames(
+    path: Path, errors: set[str] | None = None, read: Callable[[Any], Any] | None = None
+) -> Iterator[Any]:
     """Like `iter_frames`, but skip a folder's unreadable images, and add the reasons to a set."""
-    files = sorted(filter(is_image, path.iterdir()), key=natural_sort_key) if path.is_dir() else []
     has_frame = False
-    for image in iter_images(files):
+    for image in iter_images(list_images(path), read):
         if not isinstance(image, Exception):
             has_frame = True
             yield image

@@ -28,6 +28,7 @@ from components.data.media.bit_depth import estimate_white_level, sample_indices
 from components.data.media.files import (
     RECOPY_HINT,
     check_readable,
+    is_heif,
     natural_sort_key,
     read_signature,
 )
@@ -104,10 +105,12 @@ def _decode(path: str | os.PathLike[str]) -> NDArray[Any]:
     """Return an image (H, W, 3) RGB in the file's data type."""
     path = check_readable(path)
     _check_declared_size(path)
+    if is_heif(path):
+        return _decode_heif(path)
     data = path.read_bytes()
     if not _is_complete(data):  # OpenCV would fill the rest with grey, or with noise
         try:
-            with _open_with_pillow(path) as pillow_image:
+            with open_with_pillow(path) as pillow_image:
                 pillow_image.load()
         except PILLOW_ERRORS as error:
             raise OSError(f"'{path}' is damaged or cut short. {RECOPY_HINT}") from error
@@ -125,7 +128,31 @@ def _decode(path: str | os.PathLike[str]) -> NDArray[Any]:
     return cast(NDArray[Any], cv2.cvtColor(image, conversion))
 
 
-def _open_with_pillow(path: Path) -> Image.Image:
+def _decode_heif(path: Path) -> Frame:
+    parser = _import_heif_parser(path)
+    try:
+        with parser(path) as image:
+            return np.array(image.convert("RGB"))
+    except (*PILLOW_ERRORS, RuntimeError) as error:
+        raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
+
+
+def _import_heif_parser(path: Path) -> Callable[[Path], Image.Image]:
+    """Return the class of Pillow's plugin; registering it would change the whole process."""
+    try:
+        from pillow_heif import HeifImageFile
+    except ImportError as error:
+        raise OSError(
+            f"'{path}' is a HEIC image, which needs a plugin of Pillow. Run `pip install "
+            "pillow-heif`, or convert the image to JPEG."
+        ) from error
+    return cast(Callable[[Path], Image.Image], HeifImageFile)
+
+
+def open_with_pillow(path: Path) -> Image.Image:
+    """Open an image without decoding it; this raises one of `PILLOW_ERRORS` if it cannot."""
+    if is_heif(path):
+        return _import_heif_parser(path)(path)
     signature = read_signature(path)
     for prefix, parser in _HEADER_PARSERS.items():
         if signature.startswith(prefix):
@@ -141,7 +168,7 @@ def _check_declared_size(path: Path) -> None:
         if read_signature(path).startswith(TIFF_SIGNATURES):
             size = tiff_size(path)
         else:
-            with _open_with_pillow(path) as image:
+            with open_with_pillow(path) as image:
                 size = image.size
     except Image.DecompressionBombError as error:  # of rarer formats, such as JPEG 2000
         raise OSError(f"'{path}' has too many pixels for its format. Downscale it.") from error
@@ -182,7 +209,7 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
     path = check_readable(path)
     _check_declared_size(path)
     try:
-        with _open_with_pillow(path) as image:
+        with open_with_pillow(path) as image:
             width, height = image.size
             transposed = image.getexif().get(_EXIF_ORIENTATION, 1) >= 5  # 5 to 8 swap the axes
     except PILLOW_ERRORS as error:
@@ -193,7 +220,7 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
 def exif_orientation(path: str | os.PathLike[str] | None) -> int:
     """Return the EXIF orientation of an image, from 1 (upright, or unknown) to 8."""
     if path is not None:
-        with contextlib.suppress(*PILLOW_ERRORS), _open_with_pillow(Path(path)) as image:
+        with contextlib.suppress(*PILLOW_ERRORS), open_with_pillow(Path(path)) as image:
             # Pillow would decode a whole PNG to look for EXIF data that its header does not have.
             if image.format != "PNG" or "exif" in image.info:
                 orientation = image.getexif().get(_EXIF_ORIENTATION)

@@ -1,0 +1,59 @@
+"""Warn if a model is given images that it cannot handle, in whichever command."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+
+import numpy as np
+import torch
+
+from components.data.media.resize import fit_image
+from registry.data.loader import evenly_spaced
+from registry.data.out_of_distribution import warn_out_of_distribution
+from registry.image_size import as_pair
+from registry.type_aliases import Array
+from zoo.models.model import Model
+
+# A model of any other data may have learned from stretched frames, and then expects them.
+UNSTRETCHED_DATASETS = ("figures", "puppets", "voxceleb1", "voxceleb2")
+MAX_STRETCH = 1.3  # of one axis against the other; a frame of 4:3 in a square exceeds it
+NUM_DRAWN_CHECKS = 4  # images of one input that a command checks before it draws
+
+
+def warn_if_stretched(model: Model, size: Sequence[int], name: str, hint: str = "") -> None:
+    """Warn if frames of this (width, height) reach a model distorted, unlike those of its training.
+
+    Args:
+        model: one that sees the whole frames.
+        size: of the frames, in pixels.
+        name: of the input.
+        hint: how to fix it; by default, to crop the input.
+    """
+    preprocess = model.preprocess
+    if preprocess is None or preprocess.fit != "stretch" or preprocess.crop is not None:
+        return
+    if model.entry.dataset not in UNSTRETCHED_DATASETS:
+        return
+    height, width = as_pair(preprocess.image_size)
+    stretch = (size[0] / size[1]) / (width / height)
+    if max(stretch, 1 / stretch) > MAX_STRETCH:
+        shape = "a square" if width == height else "that shape"
+        hint = hint or f"Crop it to {shape} around its subject."
+        warnings.warn(
+            f"{name}: images of {size[0]} x {size[1]} pixels are squeezed into {width} x {height}, "
+            f"unlike those that the model was trained on. Do not trust their landmarks. {hint}",
+            stacklevel=2,
+        )
+
+
+def warn_if_unusual(model: Model, images: Sequence[Array], name: str) -> None:
+    """Warn if what a model is to draw from, (H, W, 3) uint8 each, is out of its distribution."""
+    if model.ood_detector is None or model.preprocess is None or not len(images):
+        return
+    size = model.preprocess.image_size
+    sample = [fit_image(images[i], size)[0] for i in evenly_spaced(len(images), NUM_DRAWN_CHECKS)]
+    batch = torch.from_numpy(np.stack(sample)).movedim(-1, 1) / 255
+    remarks = model.ood_detector.remarks(model, batch.to(next(model.parameters())))
+    hint = "What it draws may not resemble the input. Train a model on such recordings."
+    warn_out_of_distribution(remarks, name, hint)
