@@ -5,38 +5,36 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable
 from functools import cache
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from components.base_pipeline import BasePipeline
+from components.detectors.drawn_face import DrawnFace
 from components.ops.confidence import MIN_SCORE
-from components.ops.grid import plane
 from components.ops.image import windows
-from components.ops.tps import fit
-from components.ops.warp import warp
-from components.steps.expression import ExpressionTransfer
-from components.steps.face_finding import Face, FaceFinder, drawn_points, face_window
-from components.steps.face_tracking import FaceTracker
-from components.steps.head_mask import head_mask
-from components.steps.head_warping import HeadWarper
+from components.steps.portrait.expression import ExpressionTransfer
+from components.steps.portrait.face_finding import Face, FaceSearch, drawn_points, face_window
+from components.steps.portrait.face_tracking import FaceTracker
+from components.steps.portrait.head_warping import HeadWarper
+from components.steps.portrait.poses import ClipDriver, bend
 from components.steps.rendering import RenderingMixin
+from registry._compat.pickles import fills_old_pickles
 from registry.contract import Batch, Landmarks, Outputs, need
-from registry.protocols import Compositor, Driver, Encoder, FlowEstimator
+from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
 from registry.roles import PIPELINES
-
-REST_FACTOR = 0.7  # on the pose, in each frame whose face is lost
-POSE_KEYS = ("head", "motion", "flow", "paint")  # of ``extra``; see ``HeadWarper``
 
 
 @PIPELINES.register_module("pipelines/portrait")
+@fills_old_pickles(face_finder=None)
 class Portrait(RenderingMixin, BasePipeline):
     """Find both faces -> match them -> track the clip's -> move the picture's -> composite.
 
-    It has nothing to train. A face is found by matching features to those of a drawn one. Each
-    frame is compared with the clip's initial frame, so errors do not add up. The head moves rigidly
-    over a still background, and the flow within the face moves lips, jaw and brows. What that flow
-    cannot explain, such as teeth and eyelids, is copied from the clip, but only at mouth and eyes.
+    It has nothing to train. Each frame is compared with one reference frame of the clip, so errors
+    do not add up. The head moves rigidly over a still background, and the flow within the face
+    moves lips, jaw and brows. What that flow cannot explain, such as teeth and eyelids, is copied
+    from the clip in the picture's colours, but only at mouth and eyes.
 
     Its landmarks are the seven of ``FACE_POINTS``. Poses from ``predict`` only bend the face.
 
@@ -44,20 +42,22 @@ class Portrait(RenderingMixin, BasePipeline):
         encoder: pretrained feature maps, in which the same part of two faces is alike.
         flow: estimates optical flow.
         compositor: takes a foreground with an opacity, and the person's mask as the drawn maps.
+        face_finder: finds the faces; None stands for ``detectors/drawn_face``.
         image_size: side to which a loaded model's ``predict`` resizes images. Animation takes
             picture and clip at their own sizes.
         working_size: side in pixels at which a face is tracked, from its brows to its chin.
-        min_score: a face needs this mean cosine of its features and the drawn face's.
+        min_score: the score that a face needs from the face finder.
         max_turn: it warns if the two faces look in directions that differ by more. The unit is the
             nose's distance from the middle of the face, in distances of the eyes.
         min_correlation: the picture returns to rest while the flow explains the face less well.
-        max_distortion: it also does if the flow in the face, without the mouth, is larger. That is
-            a root mean square, in which the eyes are 0.67 apart. A head that turns reaches it.
+        max_distortion: the limit of the head's turn, as the root mean square of the flow in the
+            face without mouth and eyes. In its unit, the eyes are 0.67 apart.
         max_motion: the limit of the head's shift, in half sides of the head window, which are about
             three distances of the eyes. It also limits its tilt in radians, and its change of size.
         eye_error, mouth_error: where the flow leaves more colour unexplained than the first number,
             the clip's pixels begin to replace the picture's, and at the second they have.
-        mouth_stretch: the same for the share of a pixel's height that the flow has added.
+        mouth_stretch: the clip's pixels also replace the mouth's where the flow has added a share
+            of their height: in part from the first number on, and fully from the second.
 
     Shapes:
         Batch with driving (B, 3, H, W) -> Outputs with landmarks
@@ -80,6 +80,7 @@ class Portrait(RenderingMixin, BasePipeline):
         encoder: Encoder,
         flow: FlowEstimator,
         compositor: Compositor,
+        face_finder: FaceFinder | None = None,
         image_size: int = 256,
         working_size: int = 128,
         min_score: float = 0.58,
@@ -97,10 +98,16 @@ class Portrait(RenderingMixin, BasePipeline):
         self.ranges = eye_error, mouth_error, mouth_stretch
         if any(low >= high for low, high in self.ranges):
             raise ValueError("eye_error, mouth_error and mouth_stretch each need a rising pair.")
-        self.encoder, self.flow, self.compositor = encoder, flow, compositor
-        self.image_size, self.working_size = image_size, working_size
-        self.min_score, self.max_turn = min_score, max_turn
-        self.min_correlation, self.max_distortion = min_correlation, max_distortion
+        self.encoder = encoder
+        self.flow = flow
+        self.compositor = compositor
+        self.face_finder = face_finder
+        self.image_size = image_size
+        self.working_size = working_size
+        self.min_score = min_score
+        self.max_turn = max_turn
+        self.min_correlation = min_correlation
+        self.max_distortion = max_distortion
         self.max_motion = max_motion
 
     def forward(self, batch: Batch) -> Outputs:
@@ -124,16 +131,27 @@ class Portrait(RenderingMixin, BasePipeline):
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
-        finder, rows = FaceFinder(self.encoder, self.min_score), []
-        for image in images:
-            window, points, score = face_window(image), drawn_points(image), MIN_SCORE
-            if (face := finder(image[None])) is not None:
-                window, points, score = face.window, face.points, face.score
-            rows.append(
-                (windows.apply(window, points), points.new_full((len(points),), score), window)
-            )
-        xy, scores, found = map(torch.stack, zip(*rows))
-        return Outputs(landmarks=Landmarks(xy=xy, score=scores, extra={"window": found}))
+        search = self.make_face_search()
+        found_in = face_window(images).repeat(len(images), 1, 1)
+        xy = windows.apply(face_window(images), drawn_points(images)).repeat(len(images), 1, 1)
+        scores = torch.full_like(xy[..., 0], MIN_SCORE)
+        for row, image in enumerate(images):
+            if (face := next(search(image[None]), None)) is not None:
+                found_in[row] = face.window
+                xy[row] = windows.apply(face.window, face.points)
+                scores[row] = face.score
+        return Outputs(landmarks=Landmarks(xy=xy, score=scores, extra={"window": found_in}))
+
+    def make_face_search(self) -> FaceSearch:
+        """Return a function that yields the faces of an image."""
+        finder: Any = DrawnFace() if self.face_finder is None else self.face_finder
+        return FaceSearch(finder, self.encoder, self.min_score)
+
+    def make_face_tracker(self, frame: Tensor, face: Face) -> FaceTracker:
+        """Return a function that follows a face of a frame (1, 3, H, W) through other frames."""
+        return FaceTracker(
+            frame, face, self.flow, self.working_size, self.min_correlation, self.max_distortion
+        )
 
     @torch.no_grad()
     def driver(self, source: Tensor, initial: Tensor | None, adapt_scale: bool) -> Driver:
@@ -146,20 +164,26 @@ class Portrait(RenderingMixin, BasePipeline):
                 "this model moves a face relative to one frame of the clip. Leave out --absolute, "
                 "or in Python give that frame as initial."
             )
-        finder, size = FaceFinder(self.encoder, self.min_score), self.working_size
-        face = _require_face(finder, source, "the picture")
-        driving_face = _require_face(finder, initial, "the initial frame of the clip")
+        search = self.make_face_search()
+        face = search.first(source, "the picture")
+        driving_face = search.first(initial, "the initial frame of the clip")
+        return self.make_face_driver(source, face, initial, driving_face)
+
+    @torch.no_grad()
+    def make_face_driver(
+        self, source: Tensor, face: Face, reference: Tensor, driving_face: Face
+    ) -> ClipDriver:
+        """Do what ``driver`` does, with a chosen face of the picture and of the reference frame."""
         if abs(face.turn - driving_face.turn) > self.max_turn:
             warnings.warn(
                 "the picture and the clip do not match: their faces look in different directions, "
-                "so the result may be distorted. Give two that both look ahead, or --best-frame.",
+                "so the result may be distorted. Give two that both look ahead.",
                 stacklevel=2,
             )
-        limits = self.min_correlation, self.max_distortion
-        tracker = FaceTracker(initial, driving_face, self.flow, size, *limits)
-        image = windows.cut(source, face.window, size)
+        tracker = self.make_face_tracker(reference, driving_face)
+        image = windows.cut(source, face.window, self.working_size)
         transfer = ExpressionTransfer(face, image, driving_face, tracker.image, *self.ranges)
-        return _ClipDriver(face, tracker, transfer, self.max_motion)
+        return ClipDriver(face, tracker, transfer, self.max_motion)
 
     def transfer(
         self, source: Tensor, driving_frames: Tensor, initial: Tensor | None = None
@@ -179,20 +203,23 @@ class Portrait(RenderingMixin, BasePipeline):
         Shapes:
             (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
         """
-        finder, pictures = FaceFinder(self.encoder, self.min_score), source.split(1)
-        find = cache(lambda index: _require_face(finder, pictures[index], "the picture"))
+        search = self.make_face_search()
+        pictures = source.split(1)
+        find = cache(lambda index: search.first(pictures[index], "the picture"))
         warpers: dict[int, HeadWarper] = {}
 
         def render_picture(index: int, poses: Landmarks) -> Tensor:
             rows = slice(index, index + 1) if len(pictures) > 1 else slice(None)
             if "head" in poses.extra:  # the driver has found the face, which takes seconds
-                head, *maps = (poses.extra[key][rows] for key in POSE_KEYS)
+                head = poses.extra["head"][rows][0]
+                maps = tuple(poses.extra[key][rows] for key in ("motion", "flow", "paint"))
             else:
-                head = find(index).head[None]
-                maps = [*_bend(find(index), poses, rows, self.working_size)]
+                face = find(index)
+                head = face.head
+                found_in = poses.extra.get("window", face.window.expand(len(poses.xy), 2, 3))
+                maps = bend(face, poses.xy[rows], found_in[rows], self.working_size)
             if index not in warpers:
-                mask = head_mask(pictures[index], head[0], finder.encode(pictures[index], head[0]))
-                warpers[index] = HeadWarper(pictures[index], head[0], mask, self.compositor)
+                warpers[index] = HeadWarper(pictures[index], head, self.encoder, self.compositor)
             return warpers[index](*maps)
 
         @torch.no_grad()
@@ -201,86 +228,3 @@ class Portrait(RenderingMixin, BasePipeline):
             return Outputs(landmarks=poses, render=torch.cat(renders))
 
         return render
-
-
-class _ClipDriver:
-    """Turns the frames of a clip, given in order, into poses of a picture's face."""
-
-    def __init__(
-        self, face: Face, tracker: FaceTracker, transfer: ExpressionTransfer, max_motion: float
-    ) -> None:
-        self._face, self._tracker, self._transfer = face, tracker, transfer
-        self._max_motion, self._number, self._reported = max_motion, -1, set[str]()
-        self._identity = windows.square(0, 0, 1, face.head)
-        # the last change of the head window, and the last flow and paint
-        maps = tracker.image.new_zeros(1, 6, *tracker.image.shape[-2:]).split((2, 4), dim=1)
-        self._last = (torch.zeros_like(self._identity), *maps)
-
-    def __call__(self, frames: Tensor) -> Landmarks:
-        xy, *extra = map(torch.cat, zip(*map(self._follow, frames.split(1))))
-        return Landmarks(xy=xy, extra=dict(zip(POSE_KEYS, extra)))
-
-    def _follow(self, frame: Tensor) -> tuple[Tensor, ...]:
-        self._number += 1
-        if (tracked := self._tracker(frame)) is None:
-            self._report(
-                "the face is hidden, or has turned or moved further than the flow can follow. The "
-                "picture returns to rest in such frames"
-            )
-            self._last = tuple(REST_FACTOR * each for each in self._last)
-            return self._make_pose(*self._last)
-        change = tracked.motion - self._identity
-        if (excess := float(change.abs().max()) / self._max_motion) > 1:
-            self._report(
-                "the head moves further than the picture's can follow, so its motion is limited"
-            )
-        self._last = (change / max(excess, 1), *self._transfer(tracked))
-        return self._make_pose(*self._last)
-
-    def _make_pose(self, change: Tensor, flow: Tensor, paint: Tensor) -> tuple[Tensor, ...]:
-        points, motion = self._face.points, self._identity + change
-        points = points - warp(flow, points[None, None])[0, :, 0].T
-        head = self._face.head
-        xy = windows.apply(
-            windows.compose(windows.compose(head, motion), face_window(head)), points
-        )
-        return xy[None], head[None], windows.invert(motion)[None], flow, paint
-
-    def _report(self, problem: str) -> None:
-        if problem not in self._reported:
-            self._reported.add(problem)
-            warnings.warn(
-                f"in frame {self._number} of the clip, and perhaps in later ones, {problem}. A "
-                "clip of someone who faces a still camera works best.",
-                stacklevel=2,
-            )
-
-
-def _require_face(finder: FaceFinder, image: Tensor, name: str) -> Face:
-    if (face := finder(image)) is None:
-        raise ValueError(
-            f"no face was found in {name}. It must show one that is upright, looks roughly ahead, "
-            "and is at least a tenth as high as the longer side. Crop it closer if it does."
-        )
-    return face
-
-
-def _bend(face: Face, poses: Landmarks, rows: slice, size: int) -> tuple[Tensor, Tensor, Tensor]:
-    """Return what ``HeadWarper`` takes to put a face's points where some poses have theirs.
-
-    Each pose counts relative to the face window in which it was found, so the head stays still.
-    """
-    found = poses.extra.get("window", face.window.expand(len(poses.xy), 2, 3))
-    pairs = zip(found[rows], poses.xy[rows])
-    points = torch.stack([windows.apply(windows.invert(window), xy) for window, xy in pairs])
-    pixels, count = plane(size, size, like=points), len(points)
-    frame = (
-        plane(3, 3, "corners", points).flatten(0, 1)[[0, 1, 2, 3, 5, 6, 7, 8]].expand(count, -1, -1)
-    )
-    moved, own = (
-        torch.cat((each, frame), dim=1) for each in (points, face.points.expand_as(points))
-    )
-    flow = fit(moved, own, smoothing=1e-3).grid(size, size) - pixels
-    flow = flow * windows.smoothstep((1 - pixels.abs().amax(dim=-1, keepdim=True)) / 0.15)
-    motion = windows.square(0, 0, 1, points).expand(count, -1, -1)
-    return motion, flow.movedim(-1, 1), flow.new_zeros(count, 4, size, size)

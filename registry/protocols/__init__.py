@@ -20,7 +20,13 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
-from registry.protocols.instances import InstanceDetector, OnlineTracker, TopDownModel, Tracker
+from registry.protocols.instances import (
+    FaceFinder,
+    InstanceDetector,
+    OnlineTracker,
+    TopDownModel,
+    Tracker,
+)
 from registry.protocols.lookup import (
     PROTOCOLS,
     get_role,
@@ -65,6 +71,7 @@ __all__ = [
     "Decoder",
     "Driver",
     "Encoder",
+    "FaceFinder",
     "FlowEstimator",
     "Forecasts",
     "FramePredictor",

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
-from registry.protocols.networks import Network
+from registry.protocols.networks import Encoder, Network
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 
 if TYPE_CHECKING:  # registering a dataset must not import torch
@@ -14,7 +14,7 @@ if TYPE_CHECKING:  # registering a dataset must not import torch
     from numpy.typing import NDArray
     from torch import Tensor
 
-    from registry.contract import Outputs
+    from registry.contract import Landmarks, Outputs
     from registry.instances import Detections, Identities, Instances
 
 
@@ -56,6 +56,23 @@ class InstanceDetector(Network, Protocol):
             frames: uint8 RGB images (H, W, 3), which may differ in size.
             min_score: instances with a lower score are left out.
             zoom: how many times as large the animals are as in the training frames.
+        """
+
+
+class FaceFinder(Network, Protocol):
+    """Finds faces for ``pipelines/portrait``; it is an ``nn.Module`` among the detectors."""
+
+    @abstractmethod
+    def start(self, encoder: Encoder, min_score: float) -> Callable[[Tensor], Iterable[Landmarks]]:
+        """Return a function from an image (1, 3, H, W) in [0, 1] to its faces, the clearest first.
+
+        A face has ``xy`` (1, 7, 2) in normalized coordinates: the person's right and left eye, the
+        tip of the nose, the right and left corner of the mouth, its middle, and the chin. It may
+        have a ``score`` (1, 7). A generator spares the faces that nobody asks for.
+
+        Args:
+            encoder: the pipeline's pretrained encoder, which a finder may use or ignore.
+            min_score: faces with a lower score are left out.
         """
 
 

@@ -12,7 +12,7 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
-from registry.protocols.instances import InstanceDetector, OnlineTracker, Tracker
+from registry.protocols.instances import FaceFinder, InstanceDetector, OnlineTracker, Tracker
 from registry.protocols.metrics import Metric
 from registry.protocols.networks import (
     AppearanceEncoder,
@@ -48,7 +48,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
     "priors": (Prior, HeatmapPrior, ShapePrior),
     "critics": (Critic,),
     "predictors": (Predictor, FramePredictor),
-    "detectors": (InstanceDetector,),
+    "detectors": (InstanceDetector, FaceFinder),
     "trackers": (Tracker, OnlineTracker),
     "pipelines": (Pipeline,),
     "datasets": (Dataset, ImageDataset, ClipDataset),

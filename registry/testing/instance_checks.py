@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Mapping
+from itertools import islice
 from typing import Any
 
 import numpy as np
@@ -11,11 +12,13 @@ import torch
 from torch import nn
 
 from registry.build import build
+from registry.contract import Landmarks
 from registry.instances import Detections, Instances
 from registry.testing.assertions import check_step, require
 from registry.testing.network_checks import check_network
 from registry.tracking import start_online, track_recording
 
+FACE_SHAPE = (1, 7, 2)
 NUM_FRAMES = 40
 SIDE = 40.0  # of a simulated animal's crop, in pixels
 
@@ -27,6 +30,10 @@ def check_detector(node: Mapping[str, Any]) -> None:
     detector = build(node, name, "detectors")
     require(isinstance(detector, nn.Module), f"{name}: a detector must be an nn.Module")
     detector.eval()
+    if not hasattr(detector, "find_instances"):
+        with check_step(name, "start"):
+            _check_face_finder(detector)
+        return
     frames = [np.full(size, 128, np.uint8) for size in ((64, 96, 3), (75, 50, 3), (64, 96, 3))]
     frames[0][10:30, 20:40], frames[0][40:56, 60:80], frames[1][20:40, 15:35] = 255, 0, 0
     original = copy.deepcopy(frames)
@@ -44,6 +51,19 @@ def check_detector(node: Mapping[str, Any]) -> None:
         require(is_same, "its detections depend on the other frames, or on earlier calls")
     if any(parameter.requires_grad for parameter in detector.parameters()):
         check_network(node, "detectors")
+
+
+@torch.no_grad()
+def _check_face_finder(finder: Any) -> None:
+    image = torch.rand(1, 3, 64, 96)
+    original = image.clone()
+    encoder = nn.Conv2d(3, 8, kernel_size=56, stride=56)
+    for face in islice(finder.start(encoder, 0.0)(image), 2):
+        require(isinstance(face, Landmarks), f"a face must be Landmarks, not {type(face).__name__}")
+        shape = tuple(face.xy.shape)
+        require(shape == FACE_SHAPE, f"the xy of a face must be {FACE_SHAPE}, not {shape}")
+        require(bool(face.xy.isfinite().all()), "the points of a face must be finite")
+    require(torch.equal(image, original), "it changes the image in place")
 
 
 def _check_detections(found: Any, min_score: float) -> None:

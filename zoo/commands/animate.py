@@ -7,11 +7,12 @@ closest to the image's instead, at any place and scale. --absolute copies the
 driving poses. The result keeps the image's aspect ratio and the driving
 video's timing; an .mp4 also keeps its sound.
 
-flow-portraits animates a face and needs no training. It and the models of the
-configs named *_warp or *_subject move the image's own pixels, and render at
-its size. Only they take --crop and --box, and only some of them --layer. The
-result says in its metadata that it is synthetic. Animate people only with
-their consent.
+flow-portraits animates a face and needs no training. It chooses its reference
+frame itself, and --box and --driving-box choose among several faces. It and
+the models of the configs named *_warp or *_subject move the image's own
+pixels, and render at its size. They take --crop and --box, and some of them
+--layer. For a model of VoxCeleb, --crop cuts out both faces. The result says in
+its metadata that it is synthetic. Animate people only with their consent.
 """
 
 from __future__ import annotations
@@ -48,6 +49,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     mode.add_argument(
         "--best-frame", action="store_true", help="relative to the frame closest to the image"
     )
+    mode.add_argument(
+        "--reference-frame", type=int, metavar="N", help="relative to this frame, counted from 0"
+    )
     parser.add_argument(
         "--side-by-side", action="store_true", help="show image | driving frame | result"
     )
@@ -63,6 +67,12 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--crop", action="store_true", help="follow the subject, for a model trained on such crops"
     )
     parser.add_argument("--box", **BOX_OPTION)
+    parser.add_argument(
+        "--driving-box", **BOX_OPTION | {"help": "follow the face in this part of the video"}
+    )
+    parser.add_argument(
+        "--face-model", metavar="REF", help="crop both faces with this portrait model's face finder"
+    )
     parser.add_argument("--layer", **LAYER_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
 
@@ -88,4 +98,14 @@ def run(relative: bool, device: str | None = None, **options: Any) -> CommandRes
     lines = [f"{result.out}: {result.frames} frames"]
     if result.best_frame is not None:
         lines.append(f"{driving}: frame {result.best_frame} is closest to {source}")
+    elif result.lost_frames is not None and options.get("reference_frame") is None:
+        lines.append(
+            f"{driving}: the motion is relative to frame {result.reference_frame}; "
+            "--reference-frame names another"
+        )
+    if result.lost_frames is not None:
+        lines.append(
+            f"{driving}: {result.lost_frames} of {result.frames} frames could not be followed, and "
+            f"the head was held back in {result.limited_frames}"
+        )
     return CommandResult(result, lines, PARTIAL if result.frames < result.stated else OK)

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import numpy as np
 
+from components.ops.confidence import MIN_SCORE
 from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import warn_out_of_distribution
 from registry.runtime import shell
@@ -15,11 +16,13 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, Step
 from zoo.inference.chain.pose import ForwardPass
 from zoo.inference.people import noun_of
+from zoo.models.suitability import warn_if_stretched
 from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording
 
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
+NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its rounding
 MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
 
 
@@ -58,6 +61,7 @@ class Diagnostics:
         self._chain, self._path = chain, recording.path
         self.name = str(self._path) + (f" (region {chain.region.name})" if chain.region else "")
         self._min_mean_score: float = chain.pose.model.min_mean_score or 0.0
+        self._recording = recording
         self._to_check = recording.frames_to_check()
         self._num_frames = self._num_surplus = 0
         self.ood_remarks: list[str] = []
@@ -102,10 +106,25 @@ class Diagnostics:
                 "the frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
                 "`keypoint-zoo fit DATA --init MODEL`."
             )
+        if len(scores) and not expected and (scores <= NOT_FOUND_SCORE).any():
+            write_line(
+                f"{self.name}: the model has not found its subject in "
+                f"{(scores <= NOT_FOUND_SCORE).sum()} of {len(scores)} images, whose points mean "
+                "nothing. --min-score leaves such points out."
+            )
+        self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
             warn_out_of_distribution(self.ood_remarks, self.name, hint)
         return needs_labels
+
+    def _check_shape(self, hint: str) -> None:
+        """Warn if the model has seen whole frames of a shape that distorts them."""
+        chain = self._chain
+        if chain.detection.is_top_down or chain.region or self._recording.is_prepared:
+            return
+        if (sizes := self._recording.frame_sizes(self._num_frames)) is not None:
+            warn_if_stretched(chain.pose.model, sizes, self.name, hint)
 
     def _check(self, batch: ForwardPass, rows: list[int]) -> list[str]:
         """Return the remarks on these rows of a batch; none if the model has no statistics."""

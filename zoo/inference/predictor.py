@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ from registry.protocols import Tracker, with_defaults
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
+from zoo.inference.chain.cuts import CutFinder
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
@@ -31,7 +33,7 @@ from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
 from zoo.inference.diagnostics import Diagnostics, score_shown_keypoints
 from zoo.inference.identities import Followed, GivenIdentities
-from zoo.inference.people import find_turn, noun_of
+from zoo.inference.people import PERSON, find_turn, noun_of
 from zoo.inference.resume_keys import ResumeKeys
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
@@ -208,7 +210,8 @@ class Predictor:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         detection = TopDown.of_model(model, self.top_down.given_count)
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [])
-        chain = Chain(detection, pose, zoom=zoom, flow_interval=interval)
+        films_people = is_video and look_ahead and self.noun is PERSON
+        chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
         return _with_shortcuts(chain, is_video and look_ahead)
 
     def make_tracking(self, chain: Chain, is_video: bool) -> Tracking:
@@ -243,7 +246,8 @@ class Predictor:
         searches = self._make_searches(recording, is_video)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
-            iter_estimates = partial(self._iter_estimates, searches, recording, clip)
+            cut_finder = CutFinder()
+            iter_estimates = partial(self._iter_estimates, searches, recording, clip, cut_finder)
             if resume_files:
                 file = self._resume_keys.make_file(
                     resume_files[clip], searches[0].chain, recording, clip
@@ -253,6 +257,8 @@ class Predictor:
                 everywhere = Estimates.concatenate(iter_estimates(0))
             length = len(everywhere.counts) // len(searches)
             predicted = recording.predicted_frames(length)
+            cuts = cut_finder.cuts
+            _report_cuts(recording, cuts if predicted is None else predicted[cuts].tolist())
             given = self._identities.select(recording, length, proofread)
             sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None
             columns, followed = list[Array](), []
@@ -264,15 +270,19 @@ class Predictor:
                 estimates, thresholds = by_region.pop(0), self.model.predict_thresholds
                 estimates = estimates.select(find_present(estimates, thresholds, is_video))
                 self._check_estimates(search, recording, estimates, is_video)
+                tracking = replace(search.tracking, cuts=cuts)
                 identities, own = self._identities.track(
-                    search.tracking, estimates, given, fps, search.chain.region, search.name
+                    tracking, estimates, given, fps, search.chain.region, search.name
                 )
                 first = sum(column.shape[1] for column in columns)
                 # Doubts of different regions cannot be compared, so they keep their ranks.
                 moments = identities.possible_switches
                 switches += enumerate(_renumber(each, predicted, first) for each in moments)
                 individuals, count = identities.individuals, search.tracking.num_individuals
-                columns.append(decode(estimates, individuals, count, is_video, thresholds))
+                pairs = search.chain.pairs
+                columns.append(
+                    decode(estimates, individuals, count, is_video, thresholds, pairs, cuts)
+                )
                 search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
                 followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
             points.append(columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1))
@@ -378,7 +388,12 @@ class Predictor:
             raise ConfigError("this model has no confidence scores. Leave out --min-score.")
 
     def _iter_estimates(
-        self, searches: Sequence[_Search], recording: Recording, clip: int, start: int
+        self,
+        searches: Sequence[_Search],
+        recording: Recording,
+        clip: int,
+        cut_finder: CutFinder,
+        start: int,
     ) -> Iterator[Estimates]:
         """Yield the estimates of a clip, a few frames at a time, but for the first ``start``.
 
@@ -391,7 +406,12 @@ class Predictor:
             first -= first % frames_per_task(chains, recording.size)
         elif chains[0].flow_interval > 1:
             first -= first % frames_per_task(chains, as_pair(self.preprocess.image_size))
-        for steps in stream_together(chains, recording.iter_frames(clip, first)):
+        frames: Iterator[Frame]
+        if chains[0].films_people:  # cuts are not stored, so a resumed run finds them again
+            frames = islice(cut_finder.watch(recording.iter_frames(clip, 0)), first, None)
+        else:
+            frames = recording.iter_frames(clip, first)
+        for steps in stream_together(chains, frames):
             found = [each for frame in zip(*(step.estimates for step in steps)) for each in frame]
             if new := found[max(start - first * len(chains), 0) :]:
                 estimates = Estimates.concatenate(new)
@@ -435,6 +455,15 @@ class Predictor:
         if sizes is None or np.ptp(sizes, axis=0).any():
             return False
         return is_continuous(estimates, self.model.predict_thresholds.max_sequence_step)
+
+
+def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
+    if len(cuts) == 1:
+        write_line(f"{recording.path}: a cut before frame {cuts[0]} ends every track.")
+    elif cuts:
+        write_line(
+            f"{recording.path}: {len(cuts)} cuts end every track, the first before frame {cuts[0]}."
+        )
 
 
 def _with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:

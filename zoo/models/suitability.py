@@ -21,23 +21,28 @@ MAX_STRETCH = 1.3  # of one axis against the other; a frame of 4:3 in a square e
 NUM_DRAWN_CHECKS = 4  # images of one input that a command checks before it draws
 
 
-def warn_if_stretched(model: Model, size: Sequence[int], name: str, hint: str = "") -> None:
-    """Warn if frames of this (width, height) reach a model distorted, unlike those of its training.
+def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> None:
+    """Warn if frames reach a model distorted, unlike those of its training.
 
     Args:
         model: one that sees the whole frames.
-        size: of the frames, in pixels.
+        sizes: (T, 2), width and height of each frame in pixels.
         name: of the input.
         hint: how to fix it; by default, to crop the input.
     """
     preprocess = model.preprocess
-    if preprocess is None or preprocess.fit != "stretch" or preprocess.crop is not None:
+    if preprocess is None or preprocess.fit != "stretch":
         return
     if model.entry.dataset not in UNSTRETCHED_DATASETS:
         return
     height, width = as_pair(preprocess.image_size)
-    stretch = (size[0] / size[1]) / (width / height)
-    if max(stretch, 1 / stretch) > MAX_STRETCH:
+    if preprocess.crop is not None:
+        sizes = np.array([preprocess.crop[2:]])
+    sizes = sizes[sizes.all(axis=1)]  # a frame that was not read has no size
+    stretches = (sizes[:, 0] / sizes[:, 1]) / (width / height)
+    distorted = sizes[np.maximum(stretches, 1 / stretches) > MAX_STRETCH]
+    if len(distorted):
+        size = distorted[0]
         shape = "a square" if width == height else "that shape"
         hint = hint or f"Crop it to {shape} around its subject."
         warnings.warn(

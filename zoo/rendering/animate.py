@@ -2,35 +2,45 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.media.images import read_image
-from components.data.media.resize import fit_image
+from components._compat.rendering import own_method
+from components.data.media.displayed import read_displayed
+from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
+from components.pipelines.portrait import Portrait
+from components.steps.portrait.poses import LIMITED, LOST
 from components.steps.relative_motion import pose_distance
 from components.steps.rendering import as_renders, start_animation
+from registry._compat.pickles import opens_old_pickles
 from registry.contract import Outputs
 from registry.errors import ConfigError
 from registry.io.folders import check_not_input
 from registry.protocols import Renders
 from registry.runtime.progress import track_progress, write_line
 from zoo.models.load import best_device, load
+from zoo.models.suitability import warn_if_unusual
 from zoo.rendering.canvas import Canvas, Drawing, check_layer
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
 from zoo.rendering.driving import DrivingVideo
+from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.subject_windows import SubjectWindows
 
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class AnimationResult:
     """What :func:`animate` wrote."""
@@ -39,6 +49,24 @@ class AnimationResult:
     frames: int
     stated: int  # frames that the driving video declares; more than ``frames`` if it is damaged
     best_frame: int | None  # index of the driving frame closest to the source, if requested
+    reference_frame: int | None = None  # to which the motion is relative; None if it is absolute
+    lost_frames: int | None = None  # in which the face was not followed; None unless a portrait
+    limited_frames: int | None = None  # in which a portrait's head was held back
+
+
+@dataclass(frozen=True, slots=True)
+class _Inputs:
+    """What a model is given of the picture and the video.
+
+    Attributes:
+        canvas: the picture.
+        iter_pairs: yields each driving frame, and what the model sees of it.
+        windows: those that follow a moving subject, if any.
+    """
+
+    canvas: Canvas
+    iter_pairs: Callable[[], Iterator[tuple[Image, Image]]]
+    windows: SubjectWindows | None = None
 
 
 def animate(
@@ -55,28 +83,38 @@ def animate(
     crop: bool = False,
     box: Sequence[int] | None = None,
     layer: str = "render",
+    reference_frame: int | None = None,
+    driving_box: Sequence[int] | None = None,
+    face_model: str | Path | None = None,
 ) -> AnimationResult:
     """Write a video in which an image moves like the driving video; frames are streamed.
 
-    A model with a ``working_size`` renders the whole image at its own size; only such a model takes
-    ``crop``, ``box`` and ``layer``. Any other renders what it sees of the image, at the model's
-    size and in that part's aspect ratio. Each frame is shown when the driving video shows it. Of
-    a damaged video, the readable frames are used, with a warning.
+    A model with a ``working_size`` renders the whole image at its own size, and takes ``crop``,
+    ``box`` and ``layer``. Any other renders what it sees of the image, at the model's size and in
+    that part's aspect ratio. Each frame is shown when the driving video shows it. Of a damaged
+    video, the readable frames are used, with a warning.
 
     Args:
         ref: as for ``zoo.load``.
         source: the image.
         driving: video, GIF or folder of images.
         out: .mp4 or .gif. An input is never overwritten.
-        absolute: copy the driving poses instead of moving relative to the first one.
+        absolute: copy the driving poses instead of moving relative to a reference frame.
         best_frame: move relative to the driving frame whose pose is closest to the source's.
         side_by_side: show source, driving frame and result next to each other.
         adapt_scale: scale the motion by the spread of the source's landmarks over the video's.
         batch_size: frames in memory at a time.
         crop: follow the video's moving subject, as ``prepare video`` does, and find the subject of
-            the image. If the model has layers, the subject also travels through the image.
-        box: (left, top, width, height) in pixels: the part of the image to animate.
+            the image. If the model has layers, the subject also travels through the image. For a
+            model of VoxCeleb, crop both to their faces instead.
+        box: (left, top, width, height) in pixels: the part of the image to animate. Where faces
+            are looked for, it only chooses the face.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
+        reference_frame: the index of the driving frame that has the source's pose. By default it is
+            0, but a portrait takes another if that is clearly more like it.
+        driving_box: like ``box``, it chooses the face of the driving video.
+        face_model: a portrait model, with whose face finder both inputs are cropped as in VoxCeleb.
+            It implies ``crop``, which by itself uses ``flow-portraits``.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not animate images.
@@ -86,60 +124,158 @@ def animate(
     check_paths(out, source, driving)
     if batch_size < 1:
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
+    if reference_frame is not None and (absolute or best_frame):
+        raise ValueError("--reference-frame excludes --absolute and --best-frame. Give only one.")
     model = load(ref, device=best_device())
     if (renders := as_renders(model)) is None or model.preprocess is None:
         raise ConfigError(
             f"{ref} does not animate images. Give a motion transfer model with an image_size."
         )
-    drawing = Drawing(model, ref, box)
-    if crop or layer != "render":
-        drawing.require_own_size("--crop" if crop else "--layer")
+    is_relative = best_frame or not absolute
+    # A subclass with a driver of its own finds its faces itself.
+    is_portrait = isinstance(model, Portrait) and is_relative and not own_method(model, "driver")
+    is_face_model = expects_face_crops(model) and renders.working_size is None
+    crops_faces = not is_portrait and (face_model is not None or (crop and is_face_model))
+    if is_portrait and face_model is not None:
+        raise ConfigError(f"{ref} has its own face finder. Leave out --face-model.")
+    if driving_box is not None and not (is_portrait or crops_faces):
+        raise ConfigError(
+            "--driving-box chooses a face, for a portrait model or for --crop with a model of "
+            "VoxCeleb. Leave it out."
+        )
+    drawing = Drawing(model, ref, None if is_portrait or crops_faces else box)
+    if crop and not crops_faces:
+        drawing.require_own_size("--crop")
+    if layer != "render":
+        drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
-    picture, video = read_image(source), DrivingVideo(driving)
-    crop_scale = model.ood_detector.room if model.ood_detector else None
-    windows = SubjectWindows(driving, video.fps, crop_scale) if crop else None
-    canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
+    picture = read_displayed(source)
+    video = DrivingVideo(driving)
+    if is_relative:
+        _check_length(video, reference_frame or 0, is_portrait)
 
-    own_size = renders.driver is not None and renders.working_size is not None
-    pairs, initial, start = _iter_seen(model, video, windows, own_size), None, None
-    if best_frame:
-        seen = track_progress((each for _, each in pairs), video.expected_length, "comparing poses")
-        source_image = fit_image(canvas.region, model.preprocess.image_size)[0]
-        start, initial = nearest_frame(model, source_image, seen, batch_size)
-    elif not absolute:
-        start, initial = 0, next(pairs)[1]
-    pairs = _iter_seen(model, video, windows, own_size)
-    outputs = iter_outputs(renders, drawing, canvas, pairs, initial, batch_size, adapt_scale)
-    whole, num_written = Drawing(model, ref), 0  # the box is the source's alone
-    first = whole.canvas(next(iter(video))) if side_by_side else None
+    if crops_faces:
+        finder = load(face_model or DEFAULT_FACE_MODEL, device=best_device())
+        faces = FacePair(finder, picture, video, box, driving_box, reference_frame)
+        iter_crops = partial(_iter_crops, model, video, faces.driving_window())
+        inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
+    else:
+        crop_scale = model.ood_detector.room if model.ood_detector else None
+        follows = crop and not is_portrait  # a portrait follows its face in any case
+        windows = SubjectWindows(driving, video.fps, crop_scale) if follows else None
+        canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
+        own_size = renders.driver is not None and renders.working_size is not None
+        inputs = _Inputs(canvas, partial(_iter_seen, model, video, windows, own_size), windows)
+    whole = Drawing(model, ref)  # the box is the source's alone
+    first_frame, first_seen = next(inputs.iter_pairs())
+    if crop or crops_faces:
+        warn_if_unusual(model, [inputs.canvas.region], str(source))
+        warn_if_unusual(model, [first_seen], str(driving))
+    else:
+        hint = "Add --crop, which finds the faces." if is_face_model else ""
+        drawing.check([picture], source, hint)
+        whole.check([first_frame], driving, hint)
+
+    start = (reference_frame or 0) if is_relative else None
+    problems: dict[str, int] = {}
+    if is_portrait:
+        faces = FacePair(model, picture, video, box, driving_box, reference_frame)
+        start, frame, driving_face = faces.reference(prefer_first=not best_frame)
+        image = drawing.to_tensor([picture])
+        driver = model.make_face_driver(image, faces.face, frame, driving_face)
+        renders.driver = lambda source, initial, adapt_scale: driver
+        problems = driver.problems
+        initial: Image | None = first_seen  # only its size counts
+    elif best_frame:
+        seen = (each for _, each in inputs.iter_pairs())
+        compared = track_progress(seen, video.expected_length, "comparing poses")
+        source_image = fit_image(inputs.canvas.region, model.preprocess.image_size)[0]
+        start, initial = nearest_frame(model, source_image, compared, batch_size)
+    else:
+        initial = None if start is None else next(islice(inputs.iter_pairs(), start, None))[1]
+
+    pairs = inputs.iter_pairs()
+    outputs = iter_outputs(renders, drawing, inputs.canvas, pairs, initial, batch_size, adapt_scale)
+    count = _write(out, video, inputs, outputs, layer, start, whole if side_by_side else None)
+    return AnimationResult(
+        out,
+        frames=count,
+        stated=count + video.num_unreadable,
+        best_frame=start if best_frame else None,
+        reference_frame=start,
+        lost_frames=problems.get(LOST),
+        limited_frames=problems.get(LIMITED),
+    )
+
+
+def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) -> None:
+    """Refuse a reference frame that a video lacks, and warn if it has no other."""
+    if reference_frame < 0:
+        raise ValueError(f"--reference-frame counts from 0, so it cannot be {reference_frame}.")
+    count = sum(1 for _ in islice(video, reference_frame + 2))
+    if count <= reference_frame:
+        raise ValueError(
+            f"'{video.path}' has {count} frames, so --reference-frame must be below that, not "
+            f"{reference_frame}."
+        )
+    if count == 1:
+        way = "`keypoint-zoo swap`" if is_portrait else "--absolute"
+        warnings.warn(
+            f"'{video.path}' is a single picture, which holds no motion, so nothing will move. "
+            f"Give a video, or copy its pose with {way}.",
+            stacklevel=3,
+        )
+
+
+def _write(
+    out: Path,
+    video: DrivingVideo,
+    inputs: _Inputs,
+    outputs: Iterable[tuple[Image, Outputs, int]],
+    layer: str,
+    reference_frame: int | None,
+    beside: Drawing | None,
+) -> int:
+    """Write the renders and return their number; ``beside`` shows the inputs next to them."""
+    canvas = inputs.canvas
+    windows = inputs.windows
+    count = 0
 
     def iter_frames() -> Iterator[Image]:
-        nonlocal num_written
+        nonlocal count
+        first = None
         for frame, batch, row in track_progress(outputs, video.expected_length, str(out)):
-            centre = windows.destination(num_written, canvas, start) if windows else None
+            centre = windows.destination(count, canvas, reference_frame) if windows else None
             render = canvas.compose(batch, row, layer, centre)
-            if first is not None:
-                yield _side_by_side(canvas, first, whole.canvas(frame).picture, render)
-            else:
+            if beside is None:
                 yield resize(render, canvas.size)
-            num_written += 1
+            else:
+                shown = beside.canvas(frame)
+                first = first or shown
+                yield _side_by_side(canvas, first, shown.picture, render)
+            count += 1
 
     video.write_alike(out, iter_frames())
     for error in sorted(video.errors):
         write_line(f"left out: {error}")
-    stated = num_written + video.num_unreadable
-    return AnimationResult(out, num_written, stated, start if best_frame else None)
+    return count
+
+
+def _iter_crops(model: Any, video: DrivingVideo, window: Crop) -> Iterator[tuple[Image, Image]]:
+    """Yield a window of each driving frame, and what the model sees of it."""
+    for frame in video.iter_same_size():
+        crop = Canvas(frame, window, cv2.BORDER_REPLICATE).region
+        yield crop, model.preprocess.fitted(crop)[0]
 
 
 def _iter_seen(
     model: Any, video: DrivingVideo, windows: SubjectWindows | None, own_size: bool
 ) -> Iterator[tuple[Image, Image]]:
     """Yield each driving frame, and what the model sees of it."""
-    size = None
-    for number, frame in enumerate(video):
-        if own_size and windows is None:
-            size = size or (frame.shape[1], frame.shape[0])  # the images of a folder may differ
-            yield frame, resize(frame, size)
+    keeps_size = own_size and windows is None
+    for number, frame in enumerate(video.iter_same_size() if keeps_size else video):
+        if keeps_size:
+            yield frame, frame
         elif windows is None:
             yield frame, model.preprocess.fitted(frame)[0]
         else:

@@ -51,11 +51,7 @@ class Drawing:
         self.preprocess: Preprocess = model.preprocess
         if box is not None:
             self.require_own_size("--box")
-            if len(box) != 4 or min(box[2:]) < 1:
-                raise ValueError(
-                    f"--box {tuple(box)} must be left, top, width and height, in pixels."
-                )
-            self.preprocess = replace(self.preprocess, crop=(box[0], box[1], box[2], box[3]))
+            self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"))
 
     def require_own_size(self, option: str) -> None:
         """Refuse an option that pastes into the picture, for a model that draws only its square."""
@@ -78,7 +74,7 @@ class Drawing:
     def check(self, pictures: Sequence[Image], name: str | Path, hint: str = "") -> None:
         """Warn if the pictures of an input do not suit the model; ``hint`` tells how to crop."""
         size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
-        warn_if_stretched(self._model, size, str(name), hint)
+        warn_if_stretched(self._model, np.array([size]), str(name), hint)
         seen = [self.preprocess.fitted(picture)[0] for picture in pictures]
         warn_if_unusual(self._model, seen, str(name))
 
@@ -108,6 +104,13 @@ class Drawing:
         last = self.to_tensor([canvas.region])  # one at a time, since they may be large
         iterate = iterate or partial(iter_released_forecast, self._model)
         return (batch[0] for batch in iterate(frames, steps, last, **options))
+
+
+def to_crop(box: Sequence[int], flag: str) -> Crop:
+    """Return the box that the user has given with a flag; raise ValueError if it is malformed."""
+    if len(box) != 4 or min(box[2:]) < 1:
+        raise ValueError(f"{flag} {tuple(box)} must be left, top, width and height, in pixels.")
+    return box[0], box[1], box[2], box[3]
 
 
 def check_layer(layer: str, names: Sequence[str]) -> None:

@@ -16,7 +16,7 @@ from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
 from registry.io.folders import claim_file
 from zoo.recordings.recording import is_single_image
-from zoo.rendering.display_aspect import Image
+from zoo.rendering.display_aspect import Image, resize
 
 PLAYBACK_FPS = 25.0  # of a video that is made from images, which have no frame rate
 QUANTIZER = 17  # of H.264; the encoder's own choice would blur teeth and eyelids
@@ -44,6 +44,13 @@ class DrivingVideo:
         if self._reader is None:
             return iter_displayed(self.path, self.errors)
         return iter(self._reader)
+
+    def iter_same_size(self) -> Iterator[Image]:
+        """Yield the frames at the size of the first, since the images of a folder may differ."""
+        size = None
+        for frame in self:
+            size = size or (frame.shape[1], frame.shape[0])
+            yield frame if frame.shape[1::-1] == size else resize(frame, size)
 
     @property
     def num_unreadable(self) -> int:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import torch
 from torch import Tensor
 from torch.nn import functional as F
@@ -21,6 +23,12 @@ def whole(image: Tensor) -> Tensor:
     height, width = image.shape[-2:]
     side = max(height, width)
     return image.new_tensor([[side / width, 0, 0], [0, side / height, 0]])
+
+
+def of_box(box: Sequence[int], image: Tensor) -> Tensor:
+    """Return the map from a box (left, top, width, height) in pixels to its image (..., H, W)."""
+    corner, sides = image.new_tensor(box).view(2, 2) / image.new_tensor(image.shape[:-3:-1])
+    return torch.cat((sides.diag(), (2 * corner + sides - 1)[:, None]), dim=1)
 
 
 def apply(window: Tensor, xy: Tensor) -> Tensor:

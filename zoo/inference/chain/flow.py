@@ -1,7 +1,7 @@
 """Carry the poses of two keyframes through the frames between them, with optical flow.
 
 Each point is tracked forward from the first keyframe, and backward from the second. The flow is
-trusted only if most points then arrive where the model has found them in the other keyframe.
+trusted only if most points, and all sure ones, arrive where the other keyframe has them.
 """
 
 from __future__ import annotations
@@ -14,18 +14,26 @@ import numpy as np
 
 from components.data.media.resize import fit_image, resize_by_halving, to_normalized, to_pixels
 from components.data.motion.point_tracking import track_points
+from components.ops.confidence import MIN_SCORE
 from registry.assignment import match
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.left_right import Pairs
 from zoo.recordings.frame import Array, Frame
 
 # In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
 MARGIN, MAX_VIEW = 0.25, 4
+SURE_SCORE = 0.7  # a point with this score in both keyframes must arrive
+SCORE_EXPONENT = 3  # how strongly a carried point follows the surer of its two keyframes
 
 
 def carry_poses(
-    frames: Sequence[Frame], first: Estimates, last: Estimates, thresholds: PredictThresholds
+    frames: Sequence[Frame],
+    first: Estimates,
+    last: Estimates,
+    thresholds: PredictThresholds,
+    pairs: Pairs = (),
 ) -> list[Estimates] | None:
     """Return the instances of the frames between two keyframes; None if the flow cannot tell.
 
@@ -34,6 +42,7 @@ def carry_poses(
             each is the model's input as a whole.
         first, last: the instances of the two keyframes.
         thresholds: those of the model.
+        pairs: the left and right keypoints, which the two keyframes may name differently.
     """
     if (count := len(first.scores)) != len(last.scores):
         return None
@@ -49,7 +58,7 @@ def carry_poses(
     for row, partner in enumerate(partners):
         ends = np.stack((first.peaks[row, :, 0], last.peaks[partner, :, 0]))
         side = float(max(first.sides[row], last.sides[partner]))
-        if (points := _carry(frames, ends, side, thresholds)) is None:
+        if (points := _carry(frames, ends, side, thresholds, pairs)) is None:
             return None
         peaks[:, row, :, 0] = points
     scores = np.linspace(first.scores, last.scores[partners], len(frames), dtype=np.float32)
@@ -74,7 +83,7 @@ def near_poses(detections: Detections, ends: Sequence[Estimates] | None) -> Dete
 
 
 def _carry(
-    frames: Sequence[Frame], ends: Array, side: float, thresholds: PredictThresholds
+    frames: Sequence[Frame], ends: Array, side: float, thresholds: PredictThresholds, pairs: Pairs
 ) -> Array | None:
     """Return the points (T, K, 3) of an instance from those (2, K, 3) of its keyframes, or None."""
     if not np.isfinite(ends[..., :2]).all():
@@ -83,18 +92,46 @@ def _carry(
     images = [each if each.ndim == 2 else cv2.cvtColor(each, cv2.COLOR_RGB2GRAY) for each in images]
     start, end = (to_normalized(ends[i, :, :2], affines[i]) for i in (0, -1))
     forward, backward = _track(images, start), _track(images[::-1], end)[::-1]
-    errors = np.linalg.norm((forward - backward)[[0, -1]], axis=-1).max(axis=0)
-    arrives = errors <= thresholds.max_flow_error * crop_side  # false for a lost point
+    max_error = thresholds.max_flow_error * crop_side
+    order = _match_sides(forward, backward, pairs, max_error)
+    ends = np.stack((ends[0], ends[1, order]))
+    end = end[order]
+    backward = backward[:, order]
+    arrives = _arrival_errors(forward, backward) <= max_error  # false for a lost point
     # A hidden point has no place to arrive at, so each counts by its score.
     weights = np.nan_to_num(ends[..., 2].min(axis=0), nan=1.0)
     if weights[~arrives].sum() > thresholds.max_flow_misses * weights.sum():
         return None
+    if (ends[:, ~arrives, 2].min(axis=0) >= SURE_SCORE).any():
+        return None
     share = np.linspace(0, 1, len(frames))[:, None, None]
     line = start + share * (end - start)
     forward, backward = (np.where(np.isnan(track), line, track) for track in (forward, backward))
-    xy = [to_pixels(*pair) for pair in zip(forward + share * (backward - forward), affines)]
+    trust = np.nan_to_num(ends[..., 2:], nan=1.0).clip(MIN_SCORE).astype(float) ** SCORE_EXPONENT
+    mix = share * trust[1] / ((1 - share) * trust[0] + share * trust[1])
+    xy = [to_pixels(*pair) for pair in zip(forward + mix * (backward - forward), affines)]
     scores = ends[0, :, 2:] + share * (ends[1, :, 2:] - ends[0, :, 2:])
-    return np.concatenate((xy, scores), axis=-1)
+    points: Array = np.concatenate((xy, scores), axis=-1)
+    # Each frame names the sides as its nearer keyframe does, and decoding over time decides.
+    middle = len(frames) // 2
+    points[middle:] = points[middle:, order]
+    return points
+
+
+def _arrival_errors(forward: Array, backward: Array) -> Array:
+    """Return the larger distance (K,) in either keyframe between two tracks (T, K, 2)."""
+    return np.asarray(np.linalg.norm((forward - backward)[[0, -1]], axis=-1).max(axis=0))
+
+
+def _match_sides(forward: Array, backward: Array, pairs: Pairs, max_error: float) -> Array:
+    """Return the order (K,) of the backward tracks, with the pairs exchanged that then arrive."""
+    order = np.arange(forward.shape[1])
+    for pair in map(list, pairs):
+        kept = _arrival_errors(forward[:, pair], backward[:, pair])
+        exchanged = _arrival_errors(forward[:, pair], backward[:, pair[::-1]])
+        if (exchanged <= max_error).all() and not (kept <= max_error).all():
+            order[pair] = pair[::-1]
+    return order
 
 
 def _cut_views(

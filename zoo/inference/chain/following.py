@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -18,6 +19,7 @@ from registry.thresholds import PredictThresholds
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
+from zoo.inference.chain.presence import MAX_CONTACT_DISTANCE
 from zoo.recordings.frame import Array, Frame
 
 
@@ -35,6 +37,12 @@ class _Found(NamedTuple):
     def mean_score(self) -> Array:
         means: Array = self.peaks[:, :, 0, 2].mean(axis=1)
         return means
+
+    @classmethod
+    def around(cls, found: Estimates) -> _Found:
+        """Return the instances of a frame, with crops around their poses."""
+        centers = (found.xy.min(axis=1) + found.xy.max(axis=1)) / 2
+        return cls(Detections(centers, found.sides, found.scores), found.peaks)
 
     def take(self, rows: Array) -> _Found:
         return _Found(self.crops[rows], self.peaks[rows])
@@ -54,6 +62,8 @@ class Follower:
 
     Attributes:
         detection, pose, zoom: as in ``Chain``; the pose estimator must take guides.
+        guides_always: if not, a pose is guided only near another one, or where it was lost. Guides
+            hide the other peaks of a heatmap, such as a walker's second foot.
         detections: of each frame so far; where the detector was spared, the crops.
         first_pass: the first batch of crops with its landmarks.
     """
@@ -61,6 +71,7 @@ class Follower:
     detection: TopDown
     pose: PoseEstimator
     zoom: float
+    guides_always: bool = True
     detections: list[Detections] = field(default_factory=list)
     first_pass: ForwardPass | None = None
 
@@ -75,7 +86,7 @@ class Follower:
         last, found, is_stable = self._estimate(frames[0], nothing), [], False
         for t, frame in enumerate(frames):
             if is_stable and t % self.thresholds.detection_interval:
-                followed = self._follow(frame, last)
+                followed = self._follow(frame, last, self._needs_guides(last))
                 if is_stable := self._is_stable(followed, last):
                     self.detections.append(last.crops)
                     found.append(last := followed)
@@ -88,6 +99,21 @@ class Follower:
                 found[t] = self._recover(frames[t], found[t], found[t + 1])
         return [self.detection.conclude(each.to_estimates()) for each in found]
 
+    def complete(self, frames: Sequence[Frame], estimates: Sequence[Estimates]) -> list[Estimates]:
+        """Return the instances of each frame, with those that are seen where a neighbour has them.
+
+        This serves frames that were not followed one by one, if the number of animals is given.
+        """
+        found = [_Found.around(each) for each in estimates]
+        completed = list(estimates)
+        order = range(len(frames))
+        for neighbour, t in (*pairwise(order), *pairwise(reversed(order))):
+            recovered = self._recover(frames[t], found[t], found[neighbour])
+            if not np.array_equal(recovered.xy, found[t].xy):
+                found[t] = recovered
+                completed[t] = self.detection.conclude(recovered.to_estimates())
+        return completed
+
     def _search(self, frame: Frame, last: _Found, check_all: bool) -> tuple[_Found, bool]:
         """Return the instances by the detector, and whether all animals continue without doubt."""
         [detections], count = self.detection.detect([frame], self.zoom), self.detection.given_count
@@ -98,11 +124,13 @@ class Follower:
         seen, shifts = last.take(rows), listed.centers[columns] - last.crops.centers[rows]
         # The detector's centres jitter, so only a larger shift is taken for a move.
         is_fast = distances[rows, columns] > self.thresholds.max_stable_shift * seen.crops.sides
+        is_guided = self._needs_guides(last)
         guides = seen.xy + (shifts * is_fast[:, None])[:, None]
-        found = self._estimate(frame, listed[columns], guides)
+        found = self._estimate(frame, listed[columns], guides if is_guided else None)
         is_stable = len(rows) == count and self._is_stable(found, seen)
         has_dropped = found.mean_score < self.thresholds.doubtful_score_ratio * seen.mean_score
-        self._check(frame, found, check_all | is_fast | has_dropped)
+        if is_guided:
+            self._check(frame, found, check_all | is_fast | has_dropped)
         if count:
             found = found.join(self._find_again(frame, last.take(_others(len(last.peaks), rows))))
         kept, new = self._choose(found), listed[_others(len(listed), columns)]
@@ -121,9 +149,16 @@ class Follower:
         rates = self.detection.rate(kept.to_estimates())
         return kept, is_stable and int((rates >= self.thresholds.min_expected_score).sum()) == count
 
-    def _follow(self, frame: Frame, last: _Found) -> _Found:
+    def _needs_guides(self, last: _Found) -> bool:
+        if self.guides_always:
+            return True
+        distances = np.linalg.norm(last.crops.centers[:, None] - last.crops.centers, axis=-1)
+        np.fill_diagonal(distances, np.inf)
+        return bool((distances < MAX_CONTACT_DISTANCE * last.crops.sides).any())
+
+    def _follow(self, frame: Frame, last: _Found, is_guided: bool = True) -> _Found:
         """Return the poses near those of a neighbouring frame; their crops move with them."""
-        crops, peaks = found = self._estimate(frame, last.crops, last.xy)
+        crops, peaks = found = self._estimate(frame, last.crops, last.xy if is_guided else None)
         centers = crops.centers + np.median(found.xy - last.xy, axis=1)
         return _Found(Detections(centers, crops.sides, crops.scores), peaks)
 
@@ -157,7 +192,7 @@ class Follower:
         return found.take(is_near & is_visible)
 
     def _recover(self, frame: Frame, found: _Found, later: _Found) -> _Found:
-        """Look for each animal of the next frame that has no pose near it in this one."""
+        """Look for each animal of a neighbouring frame that has no pose near it in this one."""
         moves = _moves(later.xy[:, None], found.xy) / later.crops.sides[:, None]
         lost = later.take(_others(len(later.peaks), match(moves, self.thresholds.max_shift)[0]))
         return self._choose(found.join(self._find_again(frame, lost))) if len(lost.peaks) else found

@@ -15,11 +15,13 @@ from registry.instances import Detections
 from registry.runtime.threads import is_thread_safe
 from zoo.inference.chain.appearance import describe
 from zoo.inference.chain.backend import thread_map
+from zoo.inference.chain.cuts import split_shots
 from zoo.inference.chain.detection import Detection, TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.flow import carry_poses, near_poses
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import bisect_frames, detect_in_keyframes, find_missed_frames
+from zoo.inference.chain.left_right import Pairs
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
 from zoo.inference.chain.presence import is_clear
 from zoo.inference.chain.scenery import Scenery
@@ -64,6 +66,8 @@ class Chain:
         region: all that it sees of a frame. Its estimates are still in pixels of the whole frame.
         flow_interval: above 1, the frames are consecutive, and optical flow carries the points
             between keyframes that are at most so far apart. It replaces the other two shortcuts.
+        films_people: whether the frames are consecutive ones of people. Such a video may have cuts,
+            and its left and right joints are easily confused.
     """
 
     detection: Detection
@@ -75,6 +79,13 @@ class Chain:
     describes: bool = False
     region: Region | None = None
     flow_interval: int = 1
+    films_people: bool = False
+
+    @property
+    def pairs(self) -> Pairs:
+        """The left and right keypoints that are told apart over time."""
+        model = self.pose.model
+        return model.keypoints["flip_pairs"] if self.films_people and model.decode_over_time else ()
 
     def frames_per_task(self, size: Sequence[int]) -> int:
         """Return how many frames with these two sides in pixels make one step."""
@@ -96,6 +107,10 @@ class Chain:
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
+        shots = split_shots(frames) if self.films_people else [frames]
+        return _join_steps([self._step_in_shot(shot) for shot in shots])
+
+    def _step_in_shot(self, frames: Sequence[Frame]) -> Step:
         frames = self._cut(frames)
         uses_flow = self.flow_interval > 1 and len({frame.image.shape for frame in frames}) == 1
         step = self._carry(frames) if uses_flow else self._look_again(frames, self._find(frames))
@@ -134,23 +149,38 @@ class Chain:
         ends: dict[int, tuple[Estimates, Estimates]] = {}  # by frame, its last two keyframes
 
         def compute(indices: list[int]) -> list[_Seen]:
+            # A model errs otherwise on a mirror image, so neighbouring keyframes check each other.
+            # The parity of the bits alternates at every spacing that halving leads to.
+            mirrored = [t for t in indices if self.pairs and t.bit_count() % 2]
+            plain = [t for t in indices if t not in mirrored]
+            seen = dict(zip(plain + mirrored, look(plain, False) + look(mirrored, True)))
+            return [seen[t] for t in indices]
+
+        def look(indices: list[int], mirror: bool) -> list[_Seen]:
+            if not indices:
+                return []
             chosen = [frames[t] for t in indices]
             detections = detection.detect(chosen, self.zoom)
             if detection.is_top_down:  # whatever the keyframes around a frame lack is not tried
                 detections = [near_poses(*pair) for pair in zip(detections, map(ends.get, indices))]
-            step = self._estimate(chosen, detections)
+            step = self._estimate(chosen, detections, mirror)
             passes.append(step.first_pass)
             return list(zip(self._look_again(chosen, step).estimates, step.detections))
 
         def fill(first: int, last: int, one: _Seen, other: _Seen) -> list[_Seen] | None:
-            between = carry_poses(frames[first : last + 1], one[0], other[0], thresholds)
+            between = carry_poses(
+                frames[first : last + 1], one[0], other[0], thresholds, self.pairs
+            )
             if between is None:
                 ends.update(dict.fromkeys(range(first + 1, last), (one[0], other[0])))
             return None if between is None else [(each, one[1]) for each in between]
 
         seen, _ = bisect_frames(compute, fill, len(frames), self.flow_interval)
         first_pass = next((each for each in passes if each is not None), None)
-        return Step([each for each, _ in seen], [each for _, each in seen], first_pass)
+        estimates = [each for each, _ in seen]
+        if self.follows and isinstance(detection, TopDown) and detection.given_count:
+            estimates = Follower(detection, self.pose, self.zoom).complete(frames, estimates)
+        return Step(estimates, [each for _, each in seen], first_pass)
 
     def _look_again(self, frames: Sequence[Frame], step: Step) -> Step:
         """Return a step in which the frames without a clear instance have had a second look."""
@@ -202,7 +232,7 @@ class Chain:
 
     def _find(self, frames: Sequence[Frame]) -> Step:
         if self.follows and isinstance(self.detection, TopDown):
-            follower = Follower(self.detection, self.pose, self.zoom)
+            follower = Follower(self.detection, self.pose, self.zoom, guides_always=not self.pairs)
             return Step(follower.run(frames), follower.detections, follower.first_pass)
         if not self.use_keyframes or len({frame.image.shape for frame in frames}) > 1:
             return self._estimate(frames, self.detection.detect(frames, self.zoom))
@@ -219,14 +249,17 @@ class Chain:
                 step.estimates[t] = found
         return step
 
-    def _estimate(self, frames: Sequence[Frame], detections: list[Detections]) -> Step:
+    def _estimate(
+        self, frames: Sequence[Frame], detections: list[Detections], mirror: bool = False
+    ) -> Step:
         """Crop the detections of each frame, and find their poses in batches."""
         listed = [self.detection.shortlist(found) for found in detections]
         pairs = zip(frames, listed, strict=True)
         crops = (crop for frame, found in pairs for crop in self.detection.crop(frame, found))
         batches, first_pass = [np.empty((0, *self.pose.shape), np.float32)], None
+        estimate = self.pose.estimate_mirrored if mirror else self.pose.estimate
         while batch := list(islice(crops, self.pose.batch_size)):
-            peaks, forward_pass = self.pose.estimate(batch)
+            peaks, forward_pass = estimate(batch)
             batches.append(peaks)
             first_pass = first_pass or forward_pass
         starts = np.cumsum([len(found) for found in listed])[:-1]
@@ -235,6 +268,14 @@ class Chain:
             for found, frame_peaks in zip(listed, np.split(np.concatenate(batches), starts))
         ]
         return Step(estimates, detections, first_pass)
+
+
+def _join_steps(steps: Sequence[Step]) -> Step:
+    return Step(
+        [found for step in steps for found in step.estimates],
+        [found for step in steps for found in step.detections],
+        next((step.first_pass for step in steps if step.first_pass is not None), None),
+    )
 
 
 def frames_per_task(chains: Sequence[Chain], size: Sequence[int]) -> int:
@@ -249,11 +290,7 @@ def stream_together(chains: Sequence[Chain], frames: Iterable[Frame]) -> Iterato
         # Keyframes must not lie further apart because another region follows several animals.
         count = chain.frames_per_task(task[0].image.shape[:2])
         steps = [chain.step(task[start : start + count]) for start in range(0, len(task), count)]
-        return Step(
-            [found for step in steps for found in step.estimates],
-            [found for step in steps for found in step.detections],
-            next((step.first_pass for step in steps if step.first_pass is not None), None),
-        )
+        return _join_steps(steps)
 
     frames = iter(frames)
     tasks = (

@@ -13,6 +13,7 @@ from torch import Tensor
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import to_normalized, to_pixels
+from components.ops.flips import flip_order
 from registry.contract import Landmarks
 from zoo.inference.chain.temporal_decoding import find_peaks
 from zoo.models.model import Model
@@ -59,6 +60,16 @@ class PoseEstimator:
         if "quick" not in self.model.predict_options:
             return self
         return replace(self, options={**self.options, "quick": True})
+
+    def estimate_mirrored(self, crops: Sequence[Frame]) -> tuple[Array, ForwardPass]:
+        """Do what :meth:`estimate` does, but show the model the mirror images of the crops."""
+        mirrored = []
+        for crop in crops:
+            assert crop.affine is not None
+            mirrored.append(Frame(crop.image[:, ::-1].copy(), crop.affine * [[-1], [1]]))
+        peaks, forward_pass = self.estimate(mirrored)
+        order = flip_order(peaks.shape[1], self.model.keypoints["flip_pairs"])
+        return peaks[:, order], forward_pass
 
     def estimate(
         self, crops: Sequence[Frame], guides: Array | None = None

@@ -5,7 +5,8 @@ This undoes short swaps, as when a leg is taken for another leg. Points are chos
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 import cv2
 import numpy as np
@@ -13,6 +14,7 @@ from numpy.lib.stride_tricks import sliding_window_view
 
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.left_right import Pairs, choose_sides
 from zoo.recordings.frame import Array
 
 NUM_PEAKS = 3
@@ -88,6 +90,8 @@ def decode(
     num_individuals: int | None,
     is_video: bool,
     thresholds: PredictThresholds,
+    pairs: Pairs = (),
+    cuts: Sequence[int] = (),
 ) -> Array:
     """Return x, y and score (T, N, K, 3) of each individual; NaN where it is absent.
 
@@ -97,6 +101,8 @@ def decode(
         num_individuals: N; None for as many as occur, and at least 1.
         is_video: whether to choose among the peaks over time; if not, the first are taken.
         thresholds: those of the model.
+        pairs: the left and right keypoints that keep their sides through a video.
+        cuts: the frames that do not continue the one before.
     """
     num_frames, shape, frames = len(estimates.counts), estimates.peaks.shape[1:], estimates.frames
     count = num_individuals or int(individuals.max(initial=0)) + 1
@@ -106,10 +112,31 @@ def decode(
         if len(rows) != num_frames or not rows.all():  # else a long recording is spared a copy
             track_peaks = np.full((num_frames, *shape), np.nan, np.float32)
             track_peaks[frames[rows]] = estimates.peaks[rows]
-        points[:, individual] = (
-            choose_in_windows(track_peaks, thresholds) if is_video else track_peaks[:, :, 0]
-        )
+        if not is_video or not rows.any():
+            points[:, individual] = track_peaks[:, :, 0]
+            continue
+        crop_side = float(np.median(estimates.sides[rows]))
+        for start, stop in pairwise([0, *cuts, num_frames]):
+            shot = track_peaks[start:stop]
+            points[start:stop, individual] = _decode_shot(shot, crop_side, pairs, thresholds)
     return points
+
+
+def _decode_shot(
+    peaks: Array, crop_side: float, pairs: Pairs, thresholds: PredictThresholds
+) -> Array:
+    """Return the points (T, K, 3) of one individual between two cuts, from peaks (T, K, P, 3)."""
+    points = choose_in_windows(peaks, thresholds)
+    if pairs:
+        for run in _iter_runs(np.isfinite(peaks[:, :, 0, :2]).all(axis=(1, 2))):
+            points[run[:, None, None], np.array(pairs)] = choose_sides(peaks[run], crop_side, pairs)
+    return points
+
+
+def _iter_runs(is_shown: Array) -> Iterator[Array]:
+    """Yield the indices of each run of consecutive frames that a mask (T,) selects."""
+    shown = np.flatnonzero(is_shown)
+    return filter(len, np.split(shown, np.flatnonzero(np.diff(shown) > 1) + 1))
 
 
 def choose_in_windows(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRESHOLDS) -> Array:
@@ -132,8 +159,7 @@ def choose_in_windows(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRE
 def _choose_between_gaps(peaks: Array, thresholds: PredictThresholds) -> Array:
     """Apply :func:`choose_peaks` to each run of frames that show the animal."""
     chosen: Array = peaks[:, :, 0].copy()
-    shown = np.flatnonzero(np.isfinite(chosen[..., 0]).any(axis=1))
-    for run in np.split(shown, np.flatnonzero(np.diff(shown) > 1) + 1):
+    for run in _iter_runs(np.isfinite(chosen[..., 0]).any(axis=1)):
         chosen[run] = choose_peaks(peaks[run], thresholds)
     return chosen
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 
@@ -10,9 +10,10 @@ import numpy as np
 
 from registry.assignment import match
 from registry.data.loader import evenly_spaced
-from registry.instances import Identities
+from registry.instances import Identities, Instances
 from registry.protocols import OnlineTracker, Tracker
 from registry.tracking import start_online, track_recording
+from zoo.inference.chain.cuts import track_shots
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
@@ -30,6 +31,10 @@ def is_continuous(estimates: Estimates, max_step: float) -> bool:
     return len(steps) >= MIN_STEPS and bool(np.percentile(steps, 75) < max_step)
 
 
+def _number_by_score(frames: Array) -> Identities:
+    return Identities(np.arange(len(frames)) - np.searchsorted(frames, frames))
+
+
 @dataclass(frozen=True)
 class Tracking:
     """Gives instances their individuals.
@@ -38,19 +43,27 @@ class Tracking:
         tracker: None numbers the instances of each frame by descending score, which suits a single
             animal and images without an order.
         num_individuals: the most instances that a frame has; None if there is no limit.
+        cuts: the frames before which every track ends.
     """
 
     tracker: Tracker | OnlineTracker | None
     num_individuals: int | None
+    cuts: Sequence[int] = ()
 
     def track(
         self, estimates: Estimates, fps: float | None, anchors: Array | None = None
     ) -> Identities:
         """Return the identities of a clip's instances; see ``Instances`` for the arguments."""
-        if self.tracker is None or not len(estimates.scores):
-            frames = estimates.frames
-            return Identities(np.arange(len(frames)) - np.searchsorted(frames, frames))
+        if not len(estimates.scores) or (self.tracker is None and not self.cuts):
+            return _number_by_score(estimates.frames)
         instances = replace(estimates.to_instances(fps), anchors=anchors)
+        if self.cuts:
+            return track_shots(self._track_shot, instances, self.cuts, self.num_individuals)
+        return self._track_shot(instances)
+
+    def _track_shot(self, instances: Instances) -> Identities:
+        if self.tracker is None:
+            return _number_by_score(instances.frames)
         return track_recording(self.tracker, instances, self.num_individuals)
 
     def start(self) -> Callable[[Estimates], Array]:

@@ -12,6 +12,7 @@ from components.ops.image.windows import square
 from components.ops.warp import warp
 
 CHANNELS = 48  # principal components on which a map is fitted; more only cost time
+STIFFNESS = 0.3  # of a map between two faces
 SIZE_STEP = 1.25  # between the sides of the windows that are tried
 
 
