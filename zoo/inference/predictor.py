@@ -280,8 +280,9 @@ class Predictor:
                 switches += enumerate(_renumber(each, predicted, first) for each in moments)
                 individuals, count = identities.individuals, search.tracking.num_individuals
                 pairs = search.chain.pairs
+                fuse = search.chain.flow_interval > 1
                 columns.append(
-                    decode(estimates, individuals, count, is_video, thresholds, pairs, cuts)
+                    decode(estimates, individuals, count, is_video, thresholds, pairs, cuts, fuse)
                 )
                 search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
                 followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))

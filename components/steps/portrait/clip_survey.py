@@ -21,6 +21,8 @@ MAX_SPAN = 1500  # frames that are looked through, which is a minute of most vid
 MAX_SAMPLES = 75  # of these, in which the faces are tracked
 SEARCHED_FRAMES = (0, 1, 4, 12, 32, 80, 200, 500)  # a search takes seconds, so they thin out
 THUMBNAIL_SIZE = 32
+REST_FRAMES = 5  # at the start, in which the lips of a face at rest hardly move
+MAX_REST_MOTION = 0.015  # of their opening, in the face window
 MOUTH_POINT = list(FACE_POINTS).index("mouth")
 LIP_OFFSETS = ((0.0, -0.12), (0.0, 0.2))  # from that point to above and below both lips
 
@@ -74,6 +76,11 @@ class FaceTrack:
         """Return how much its mouth opens and closes, which tells a speaker from a listener."""
         return pstdev(map(self.opening, self.samples))
 
+    def begins_at_rest(self) -> bool:
+        """Return whether its lips hold still in its first frames."""
+        openings = [self.opening(sample) for sample in self.samples[:REST_FRAMES]]
+        return max(openings) - min(openings) < MAX_REST_MOTION
+
     def opening(self, sample: Sample) -> float:
         """Return how much further its lips are apart than at first, in the face window."""
         lips = self.face.points[MOUTH_POINT] + sample.flow.new_tensor(LIP_OFFSETS)
@@ -102,7 +109,8 @@ def survey_clip(
     for first, frame in zip(searched, clip.read(searched)):
         if faces := list(search(frame, box)):
             span = min(clip.length - first, MAX_SPAN) if clip.length > first else MAX_SPAN
-            numbers = range(first, first + span, math.ceil(span / MAX_SAMPLES))
+            spread = range(first, first + span, math.ceil(span / MAX_SAMPLES))
+            numbers = sorted({*range(first, first + REST_FRAMES), *spread})
             break
     else:
         return []

@@ -75,16 +75,18 @@ class ColourTransfer:
 
     def eyes(self, image: Tensor) -> Tensor:
         """Recolour pixels (1, 3, S, S) of the clip's eyes."""
-        return self.skin(image, EYELID_CHROMA)
+        return self.skin(image, EYELID_CHROMA) * self._darkening(image)
 
     def mouth(self, image: Tensor) -> Tensor:
         """Recolour pixels (1, 3, S, S) of the clip's mouth."""
         teeth = ramp(_whiteness(image) / _whiteness(self.driving_light), TEETH_WHITENESS)
         # Teeth take the light of the picture, but not all the darkness of its skin.
         brightening = self._gain.mean(dim=1, keepdim=True) ** (-teeth / 2)
-        # Without the picture's deeper shadows, an open mouth would look like skin.
-        darkening = _shade(image, self.driving_light).clamp(0, 1) ** (self.contrast - 1)
-        return self.skin(image) * brightening * darkening
+        return self.skin(image) * brightening * self._darkening(image)
+
+    def _darkening(self, image: Tensor) -> Tensor:
+        """Without the picture's deeper shadows, lashes and an open mouth would look like skin."""
+        return _shade(image, self.driving_light).clamp(0, 1).pow(self.contrast - 1)
 
 
 def _shade(image: Tensor, light: Tensor) -> Tensor:

@@ -101,8 +101,8 @@ class ExpressionTransfer:
 
         # Lesser changes are added, but not to the picture's own teeth, which would turn green.
         teeth = warp(self._teeth, self._pixels + flow.movedim(1, -1))
-        region = self._eyes + self._colours.contrast * self._mouth * (1 - teeth)
-        colours += (1 - eyes - mouth) * region * self._colours.skin(new)
+        region = self._eyes + self._mouth * (1 - teeth)
+        colours += (1 - eyes - mouth) * region * self._colours.contrast * self._colours.skin(new)
         return flow, torch.cat((colours, eyes + mouth), dim=1)
 
 

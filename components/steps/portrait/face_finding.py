@@ -7,7 +7,7 @@ part of that from the brows to the chin. Each is 2 wide in its own coordinates.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 import torch
@@ -35,6 +35,7 @@ NO_FACE = (
     "least a tenth as high as the longer side. Crop it closer if it does."
 )
 
+Region = Callable[[int, Tensor], Tensor]  # such as `mouth_weights`
 Box = Sequence[int]  # left, top, width and height in pixels
 
 
@@ -67,10 +68,13 @@ class Face:
         estimated from how much the two halves of the face differ.
         """
         right_eye, left_eye, nose = self.points[:3, 0].tolist()
-        weights = face_weights(self.features.shape[-1], self.features)
-        symmetry = float((self.features * self.features.flip(-1) * weights).sum() / weights.sum())
-        amount = TURN_PER_ASYMMETRY * max(FRONTAL_SYMMETRY - symmetry, 0)
+        amount = TURN_PER_ASYMMETRY * max(FRONTAL_SYMMETRY - self.symmetry(face_weights), 0)
         return math.copysign(amount, nose - (right_eye + left_eye) / 2)
+
+    def symmetry(self, region: Region) -> float:
+        """Return the mean cosine of the features in a region and those at the mirrored places."""
+        weights = region(self.features.shape[-1], self.features)
+        return float((self.features * self.features.flip(-1) * weights).sum() / weights.sum())
 
     def box(self, image: Tensor) -> Box:
         """Return the box around its face window, within its image (1, 3, H, W)."""

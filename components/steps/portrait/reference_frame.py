@@ -5,7 +5,7 @@ Only changes from this *reference frame* are transferred, so it stands for the p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from statistics import median
 from typing import NamedTuple
@@ -18,6 +18,7 @@ from components.ops.warp import warp
 from components.steps.portrait.clip_survey import THUMBNAIL_SIZE, Clip, FaceTrack, Sample
 from components.steps.portrait.face_finding import (
     Face,
+    Region,
     encode,
     eye_weights,
     face_window,
@@ -28,12 +29,16 @@ from registry.protocols import Encoder
 NUM_CANDIDATES = 7  # each takes a pass through the encoder
 MIN_EXPOSURE = 0.6  # of the clip's median; a darker frame belongs to a fade
 MAX_EYE_DEVIATION = 1.5  # times the median difference from the usual eyes; more is a blink
+MIN_BLINK_SHARE = 0.05  # of the brightness at the eyes, which a blink changes by more
 NOISE_DISTANCE = 0.05  # up to which two thumbnails show the same
 REGION_LEVEL = 0.9  # the weight from which a feature belongs to the mouth or the eyes
 EYE_SHARE = 0.2  # of the likeness; the rest is the mouth's
 # Lips that are closed in the picture cannot close further, so in doubt a closed mouth is better.
 OPENING_COST = 0.1  # in likeness, for each unit of the face window
-MIN_GAIN = 0.002  # in likeness, for which the result may begin otherwise than the picture
+SYMMETRY_WEIGHT = 0.2  # a lopsided mouth would skew all other frames the other way
+# The result then begins as the picture. That counts for more if the clip does not begin in speech.
+FIRST_FRAME_BONUS = 0.007
+RESTING_FIRST_FRAME_BONUS = 0.025
 
 
 class Reference(NamedTuple):
@@ -69,9 +74,12 @@ def choose_reference(
     def rate(reference: Reference) -> float:
         mouth = likeness(face, reference.face, mouth_weights)
         eyes = likeness(face, reference.face, eye_weights)
-        cost = OPENING_COST * openings[reference.number]
-        bonus = MIN_GAIN if prefer_first and reference.number == 0 else 0
-        return (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes + bonus - cost
+        rating = (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes
+        rating += SYMMETRY_WEIGHT * reference.face.symmetry(mouth_weights)
+        rating -= OPENING_COST * openings[reference.number]
+        if prefer_first and reference.number == 0:
+            rating += RESTING_FIRST_FRAME_BONUS if track.begins_at_rest() else FIRST_FRAME_BONUS
+        return rating
 
     candidates = _pick_candidates(track.samples)
     openings = {sample.number: track.opening(sample) for sample in candidates}
@@ -79,7 +87,7 @@ def choose_reference(
     return max(map(describe, candidates, frames), key=rate)
 
 
-def likeness(face: Face, other: Face, region: Callable[[int, Tensor], Tensor]) -> float:
+def likeness(face: Face, other: Face, region: Region) -> float:
     """Return the mean cosine of each feature in a region of one face to its nearest in the other.
 
     Teeth or a pupil that only one face shows have no near feature, wherever exactly they lie.
@@ -93,10 +101,14 @@ def _pick_candidates(samples: Sequence[Sample]) -> list[Sample]:
     """Return the first well-lit sample, and those without a blink whose mouths differ most."""
     usual_exposure = median(sample.exposure for sample in samples)
     samples = [each for each in samples if each.exposure >= MIN_EXPOSURE * usual_exposure]
+    if len(samples) <= NUM_CANDIDATES:
+        return samples
     thumbnails = torch.stack([sample.thumbnail for sample in samples])  # (N, s, s)
     eyes = (thumbnails * eye_weights(THUMBNAIL_SIZE, thumbnails)).flatten(1)
     deviations = (eyes - eyes.quantile(0.5, dim=0)).norm(dim=1)
-    is_usual = deviations <= MAX_EYE_DEVIATION * deviations.quantile(0.5) + NOISE_DISTANCE
+    noise = MIN_BLINK_SHARE * eyes[0].norm()
+    limit = MAX_EYE_DEVIATION * deviations.quantile(0.5) + NOISE_DISTANCE
+    is_usual = deviations <= limit.maximum(noise)
     mouths = (thumbnails * mouth_weights(THUMBNAIL_SIZE, thumbnails)).flatten(1)
     distances = torch.cdist(mouths, mouths)  # (N, N)
     chosen = [int(is_usual.int().argmax())]

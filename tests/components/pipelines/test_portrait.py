@@ -11,11 +11,9 @@ from components.compositors.inpaint import Inpaint
 from components.data.generated.face_drawing import FACE_POINTS, draw_face
 from components.data.media.video import VideoReader
 from components.motions.dis_flow import DisFlow
-from components.ops.grid import plane
 from components.ops.image import windows
-from components.ops.warp import warp
-from components.steps.face_finding import Face
-from components.steps.face_tracking import FaceTracker
+from components.pipelines.portrait import Portrait
+from components.steps.portrait.face_finding import Face, drawn_points
 from registry import load_config
 from tests.support.pretrained import DINOV2_SMALL, hub_file_or_skip
 from tests.support.tiny.component_arguments import BACKBONE
@@ -173,19 +171,6 @@ def test_a_config_without_training_becomes_a_run_unless_a_part_needs_it(tmp_path
         zoo.load(run).animator(torch.rand(3, 32, 32))
 
 
-def test_a_face_that_the_flow_must_distort_is_not_followed():
-    image = tensor([texture(4, 96, 96)])
-    face = Face(windows.square(0, 0, 1, image), torch.zeros(7, 2), torch.zeros(1, 1, 1, 1), 1.0)
-    tracker = FaceTracker(image, face, DisFlow(), 64, min_correlation=0.5, max_distortion=0.05)
-    x, y = plane(96, 96).unbind(-1)
-
-    def bent(amount):  # as the middle of a face that turns moves further than its sides
-        return warp(image, torch.stack((x + amount * (7 * x).cos(), y), dim=-1)[None], "border")
-
-    assert tracker(bent(0.06)) is None
-    assert tracker(bent(0.01)) is not None
-
-
 def test_the_bundled_model_is_its_config():
     arguments = zoo.info("flow-portraits").config["architecture"]["args"]
     cfg = load_config("flow_portraits")
@@ -227,3 +212,25 @@ def test_what_the_subject_uncovers_gets_the_colours_around_it():
     expected = torch.full((2, 3, 32, 48), 0.25)
     expected[1, :, :4] = 1
     torch.testing.assert_close(image, expected)
+
+
+@pytest.mark.slow
+def test_the_default_finder_finds_both_of_two_faces(model):
+    image = tensor([paste(paste(texture(5, 200, 420), 0, 0, 200), 240, 30, 170, **LOOKS)])
+    with torch.no_grad():
+        boxes = sorted(face.box(image) for face in model.make_face_search()(image))
+    np.testing.assert_allclose(
+        [left + width / 2 for left, _, width, _ in boxes], [100, 325], atol=5
+    )
+
+
+def test_faces_that_look_in_different_directions_get_a_warning():
+    image = tensor([draw_face(64)])
+    points = drawn_points(image)
+    halves = torch.eye(2).repeat_interleave(4, dim=1)[None, :, None].expand(1, 2, 8, 8)
+    turned = Face(windows.whole(image), points, halves, 1.0)
+    ahead = Face(windows.whole(image), points, torch.full_like(halves, 0.5**0.5), 1.0)
+    pipeline = Portrait(encoder=torch.nn.Identity(), flow=DisFlow(), compositor=Inpaint())
+    with pytest.warns(UserWarning, match="different directions"):
+        pipeline.make_face_driver(image, turned, image, ahead)
+    pipeline.make_face_driver(image, turned, image, turned)

@@ -9,9 +9,13 @@ import pytest
 import zoo
 from components.data.media.video_writer import write_video
 from components.pipelines.ensemble import Ensemble
+from registry.thresholds import DEFAULT_THRESHOLDS
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.cli.app import main
+from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.flow import carry_poses
 from zoo.inference.predictor import Predictor
+from zoo.recordings.frame import Frame
 from zoo.recordings.recording import VideoRecording
 
 LENGTH, SIZE = 41, (128, 96)
@@ -149,3 +153,25 @@ def test_no_other_zoom_is_tried_on_a_clip_that_is_clear_without(
     xy = zoo.predict(model, film(wiggle())[:2], fps=25).xy
     np.testing.assert_allclose(xy[:, 0], wiggle()[:2], atol=2)
     assert (max(zooms) > 1.5) == is_searched
+
+
+def test_an_animal_that_the_detector_loses_is_looked_for_where_it_was():
+    tracks = wiggle(22)[:12], wiggle(70)[:12]
+    frames = film(*tracks)
+    for frame in frames[3:]:
+        frame[48:, :, 1] = 0  # the detector sees only the green body
+    model = make_model()
+    model.instance_detector.resolves_contacts = True
+    xy = zoo.predict(model, frames, fps=25, flow_interval=8, num_individuals=2).xy
+    np.testing.assert_allclose(xy[:, xy[0, :, 0, 1].argsort()], np.stack(tracks, axis=1), atol=2)
+
+
+@pytest.mark.parametrize(("score", "is_carried"), [(0.9, False), (0.3, True)])
+def test_one_sure_point_that_does_not_arrive_calls_for_the_model(score, is_carried):
+    texture = cv2.resize(np.random.default_rng(0).integers(0, 255, (24, 32), np.uint8), SIZE)
+    peaks = np.float32([[[[30 + 10 * k, 40, score]] for k in range(6)]])
+    first = Estimates.of_frame(np.ones(1), np.full(1, 80.0), peaks)
+    last = replace(first, peaks=peaks.copy())
+    last.peaks[0, 0, 0, 1] += 20
+    between = carry_poses([Frame(texture)] * 4, first, last, DEFAULT_THRESHOLDS)
+    assert (between is not None) == is_carried

@@ -24,7 +24,7 @@ from zoo.recordings.frame import Array, Frame
 
 # In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
 MARGIN, MAX_VIEW = 0.25, 4
-SURE_SCORE = 0.7  # a point with this score in both keyframes must arrive
+SURE_SCORE = 0.75  # a point with this score in both keyframes must arrive
 SCORE_EXPONENT = 3  # how strongly a carried point follows the surer of its two keyframes
 
 

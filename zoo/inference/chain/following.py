@@ -102,7 +102,7 @@ class Follower:
     def complete(self, frames: Sequence[Frame], estimates: Sequence[Estimates]) -> list[Estimates]:
         """Return the instances of each frame, with those that are seen where a neighbour has them.
 
-        This serves frames that were not followed one by one, if the number of animals is given.
+        This serves frames that were not followed one by one.
         """
         found = [_Found.around(each) for each in estimates]
         completed = list(estimates)
@@ -189,6 +189,8 @@ class Follower:
         expected = np.maximum(lost.mean_score, self.detection.min_mean_score)
         is_near = _moves(found.xy, lost.xy) < self.thresholds.max_stable_shift * lost.crops.sides
         is_visible = found.mean_score >= self.thresholds.lost_score_ratio * expected
+        if not self.detection.given_count:  # nothing but a clear pose says that it is still there
+            is_visible &= found.mean_score >= self.detection.min_mean_score
         return found.take(is_near & is_visible)
 
     def _recover(self, frame: Frame, found: _Found, later: _Found) -> _Found:

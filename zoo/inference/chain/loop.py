@@ -178,7 +178,11 @@ class Chain:
         seen, _ = bisect_frames(compute, fill, len(frames), self.flow_interval)
         first_pass = next((each for each in passes if each is not None), None)
         estimates = [each for each, _ in seen]
-        if self.follows and isinstance(detection, TopDown) and detection.given_count:
+        if (
+            self.follows
+            and isinstance(detection, TopDown)
+            and (detection.given_count or self.films_people)
+        ):
             estimates = Follower(detection, self.pose, self.zoom).complete(frames, estimates)
         return Step(estimates, [each for _, each in seen], first_pass)
 

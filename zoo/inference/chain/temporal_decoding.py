@@ -1,6 +1,6 @@
 """Decode keypoints over time: keep a few peaks of each heatmap, and choose among them by Viterbi.
 
-This undoes short swaps, as when a leg is taken for another leg. Points are chosen, never averaged.
+This undoes short swaps, as when a leg is taken for another leg.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from numpy.lib.stride_tricks import sliding_window_view
 
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.fusion import fuse_points
 from zoo.inference.chain.left_right import Pairs, choose_sides
 from zoo.recordings.frame import Array
 
@@ -92,6 +93,7 @@ def decode(
     thresholds: PredictThresholds,
     pairs: Pairs = (),
     cuts: Sequence[int] = (),
+    fuse: bool = False,
 ) -> Array:
     """Return x, y and score (T, N, K, 3) of each individual; NaN where it is absent.
 
@@ -103,6 +105,7 @@ def decode(
         thresholds: those of the model.
         pairs: the left and right keypoints that keep their sides through a video.
         cuts: the frames that do not continue the one before.
+        fuse: whether poses with ``pairs`` are also averaged over time; else points are only chosen.
     """
     num_frames, shape, frames = len(estimates.counts), estimates.peaks.shape[1:], estimates.frames
     count = num_individuals or int(individuals.max(initial=0)) + 1
@@ -118,18 +121,20 @@ def decode(
         crop_side = float(np.median(estimates.sides[rows]))
         for start, stop in pairwise([0, *cuts, num_frames]):
             shot = track_peaks[start:stop]
-            points[start:stop, individual] = _decode_shot(shot, crop_side, pairs, thresholds)
+            points[start:stop, individual] = _decode_shot(shot, crop_side, pairs, fuse, thresholds)
     return points
 
 
 def _decode_shot(
-    peaks: Array, crop_side: float, pairs: Pairs, thresholds: PredictThresholds
+    peaks: Array, crop_side: float, pairs: Pairs, fuse: bool, thresholds: PredictThresholds
 ) -> Array:
     """Return the points (T, K, 3) of one individual between two cuts, from peaks (T, K, P, 3)."""
     points = choose_in_windows(peaks, thresholds)
     if pairs:
         for run in _iter_runs(np.isfinite(peaks[:, :, 0, :2]).all(axis=(1, 2))):
             points[run[:, None, None], np.array(pairs)] = choose_sides(peaks[run], crop_side, pairs)
+            if fuse:
+                points[run] = fuse_points(points[run], crop_side)
     return points
 
 
