@@ -231,17 +231,21 @@ def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str 
         where: start of the warning, such as the file that they are from.
         hint: end of the warning: how to fix it.
     """
+    if message := describe_out_of_distribution(remarks, where, hint):
+        warnings.warn(message, UserWarning, stacklevel=3)
+
+
+def describe_out_of_distribution(remarks: Sequence[str], where: str, hint: str) -> str:
+    """Return the text of :func:`warn_out_of_distribution`; "" if no warning is due."""
     unusual = [remark for remark in remarks if remark]
     if len(unusual) <= MAX_UNUSUAL_FRACTION * len(remarks):
-        return
+        return ""
     subject = (
         "this image looks" if len(remarks) == 1 else f"{len(unusual)} of {len(remarks)} images look"
     )
     pronoun = "its" if len(remarks) == 1 else "their"
     prefix, suffix = f"{where}: " if where else "", f" {hint}" if hint else ""
-    warnings.warn(
+    return (
         f"{prefix}{subject} unlike those that the model was trained on "
-        f"({unusual[0]}). Do not trust {pronoun} landmarks.{suffix}",
-        UserWarning,
-        stacklevel=3,
+        f"({unusual[0]}). Do not trust {pronoun} landmarks.{suffix}"
     )

@@ -38,9 +38,13 @@ faces: the portrait, a frame of the clip, and the result.
 
 ### Where it fails
 
-- A head that turns by more than about ten degrees. The picture has no other side to show.
-- A picture whose mouth or eyes differ much from the clip's first frame, as a laugh does from \
-closed lips. Only the change since that frame is transferred.
+Little more than half of its results on everyday photographs look right, and many bad ones get no \
+warning, so watch each one. Closed lips in the picture and calm speech in the clip work best.
+
+- A picture that shows teeth, which then mix with the clip's or are smeared.
+- A grimace, which tears the lips.
+- A head that turns by more than about ten degrees is held back. The picture has no other \
+side to show.
 - Hands, hair or a microphone in front of the mouth or the eyes, narrow glasses and reflections.
 - Bodies. Only the head and the neck move.
 - It was scored on few people, nearly all with light skin. DINOv2 brings the biases of its own \

@@ -1,8 +1,10 @@
-"""Warn if a model is given images that it cannot handle, in whichever command."""
+"""Warn if a model is given images that it cannot handle, in whichever command.
+
+These are lines on stderr, since a new Python warning would stop a program under ``-W error``.
+"""
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 
 import numpy as np
@@ -10,8 +12,9 @@ import torch
 
 from components.data.media.resize import fit_image
 from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import warn_out_of_distribution
+from registry.data.out_of_distribution import describe_out_of_distribution
 from registry.image_size import as_pair
+from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.models.model import Model
 
@@ -45,10 +48,10 @@ def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> 
         size = distorted[0]
         shape = "a square" if width == height else "that shape"
         hint = hint or f"Crop it to {shape} around its subject."
-        warnings.warn(
-            f"{name}: images of {size[0]} x {size[1]} pixels are squeezed into {width} x {height}, "
-            f"unlike those that the model was trained on. Do not trust their landmarks. {hint}",
-            stacklevel=2,
+        write_line(
+            f"warning: {name}: images of {size[0]} x {size[1]} pixels are squeezed into {width} x "
+            f"{height}, and the model has learned from undistorted ones. Do not trust their "
+            f"landmarks. {hint}"
         )
 
 
@@ -61,4 +64,5 @@ def warn_if_unusual(model: Model, images: Sequence[Array], name: str) -> None:
     batch = torch.from_numpy(np.stack(sample)).movedim(-1, 1) / 255
     remarks = model.ood_detector.remarks(model, batch.to(next(model.parameters())))
     hint = "What it draws may not resemble the input. Train a model on such recordings."
-    warn_out_of_distribution(remarks, name, hint)
+    if message := describe_out_of_distribution(remarks, name, hint):
+        write_line(f"warning: {message}")

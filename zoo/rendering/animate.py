@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -220,10 +219,9 @@ def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) 
         )
     if count == 1:
         way = "`keypoint-zoo swap`" if is_portrait else "--absolute"
-        warnings.warn(
-            f"'{video.path}' is a single picture, which holds no motion, so nothing will move. "
-            f"Give a video, or copy its pose with {way}.",
-            stacklevel=3,
+        write_line(
+            f"warning: '{video.path}' is a single picture, which holds no motion, so nothing will "
+            f"move. Give a video, or copy its pose with {way}."
         )
 
 

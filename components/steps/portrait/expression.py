@@ -22,6 +22,7 @@ from components.steps.portrait.feature_matching import STIFFNESS, fit_map
 
 MOVING_REGION = ((0.0, 0.0), 0.7, 0.8, 0.25)  # an ellipse: centre, half axes and softness
 EYE_SHAPE = (0.2, 0.11, 0.5)  # half axes and softness of a painted eye; glasses lie further out
+EYELID_GAIN = 1.25  # a lid is smaller than the patches of the flow, which underrates its motion
 MOUTH_HALF_WIDTH = 0.77  # of the painted mouth, in distances of its corners
 MOUTH_SHAPE = (0.24, 0.3)  # its half height and softness
 MOUTH_OFFSET = (0.0, 0.06)  # of its centre from the lips, since the jaw drops
@@ -45,8 +46,7 @@ class ExpressionTransfer:
     Args:
         face, image: the picture's face, and its face window (1, 3, S, S).
         driving_face, driving_image: the same of the clip's reference frame.
-        eye_error, mouth_error: ranges of the unexplained colour, for a face of medium brightness
-            and the picture's contrast.
+        eye_error, mouth_error: ranges of the unexplained colour, for a face of medium brightness.
         mouth_stretch: range of the share of a pixel's height that the flow has added.
     """
 
@@ -70,6 +70,7 @@ class ExpressionTransfer:
         self._grid = self._pixels + enlarge(shifts, (size, size)).movedim(1, -1)
         self._scale = _flow_scale(shifts, size) * ellipse(self._pixels, *MOVING_REGION)
         self._eyes, self._mouth = _painted_regions(face, self._pixels)
+        self._scale[1] *= 1 + (EYELID_GAIN - 1) * self._eyes
 
         skin = face_weights(size, image) * (1 - self._eyes)
         aligned = warp(driving_image, self._grid, padding="border")
@@ -87,10 +88,10 @@ class ExpressionTransfer:
         """
         maps = torch.cat((tracked.flow, tracked.image, tracked.image - tracked.explained), dim=1)
         flow, image, new = warp(maps, self._grid, padding="border").split((2, 3, 3), dim=1)
-        error = new.abs().mean(dim=1, keepdim=True) * self._colours.contrast / self._brightness
+        error = new.abs().mean(dim=1, keepdim=True) / self._brightness
         stretch = -torch.gradient(flow[:, 1:], spacing=2 / flow.shape[2], dim=2)[0]
         eyes = self._eyes * ramp(blur(error, EYE_ERROR_BLUR), self._eye_error)
-        is_new = ramp(blur(error, MOUTH_ERROR_BLUR), self._mouth_error)
+        is_new = ramp(self._colours.contrast * blur(error, MOUTH_ERROR_BLUR), self._mouth_error)
         is_open = ramp(blur(stretch, EDGE_BLUR), self._mouth_stretch)
         mouth = self._mouth * torch.maximum(is_new, is_open)
         colours = eyes * self._colours.eyes(image) + mouth * self._colours.mouth(image)

@@ -32,6 +32,7 @@ MAX_EYE_DEVIATION = 1.5  # times the median difference from the usual eyes; more
 MIN_BLINK_SHARE = 0.05  # of the brightness at the eyes, which a blink changes by more
 NOISE_DISTANCE = 0.05  # up to which two thumbnails show the same
 REGION_LEVEL = 0.9  # the weight from which a feature belongs to the mouth or the eyes
+MAX_EYE_DEFICIT = 0.03  # of their likeness, against the best frame; closed eyes have more
 EYE_SHARE = 0.2  # of the likeness; the rest is the mouth's
 # Lips that are closed in the picture cannot close further, so in doubt a closed mouth is better.
 OPENING_COST = 0.1  # in likeness, for each unit of the face window
@@ -73,8 +74,7 @@ def choose_reference(
 
     def rate(reference: Reference) -> float:
         mouth = likeness(face, reference.face, mouth_weights)
-        eyes = likeness(face, reference.face, eye_weights)
-        rating = (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes
+        rating = (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes[reference.number]
         rating += SYMMETRY_WEIGHT * reference.face.symmetry(mouth_weights)
         rating -= OPENING_COST * openings[reference.number]
         if prefer_first and reference.number == 0:
@@ -84,7 +84,10 @@ def choose_reference(
     candidates = _pick_candidates(track.samples)
     openings = {sample.number: track.opening(sample) for sample in candidates}
     frames = clip.read([sample.number for sample in candidates])
-    return max(map(describe, candidates, frames), key=rate)
+    references = list(map(describe, candidates, frames))
+    eyes = {each.number: likeness(face, each.face, eye_weights) for each in references}
+    least = max(eyes.values()) - MAX_EYE_DEFICIT
+    return max((each for each in references if eyes[each.number] >= least), key=rate)
 
 
 def likeness(face: Face, other: Face, region: Region) -> float:

@@ -257,6 +257,7 @@ EXAMPLES = {
         **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
     ),
     "detectors/centernet": CENTERNET,
+    "detectors/drawn_face": {},
     "pipelines/ensemble": ENSEMBLE,
     "pipelines/finetuning": dict(
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")

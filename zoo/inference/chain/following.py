@@ -7,7 +7,7 @@ Where the detector loses an animal, as under another one, it is looked for where
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -37,12 +37,6 @@ class _Found(NamedTuple):
     def mean_score(self) -> Array:
         means: Array = self.peaks[:, :, 0, 2].mean(axis=1)
         return means
-
-    @classmethod
-    def around(cls, found: Estimates) -> _Found:
-        """Return the instances of a frame, with crops around their poses."""
-        centers = (found.xy.min(axis=1) + found.xy.max(axis=1)) / 2
-        return cls(Detections(centers, found.sides, found.scores), found.peaks)
 
     def take(self, rows: Array) -> _Found:
         return _Found(self.crops[rows], self.peaks[rows])
@@ -104,15 +98,23 @@ class Follower:
 
         This serves frames that were not followed one by one.
         """
-        found = [_Found.around(each) for each in estimates]
+        found = [self._reopen(each) for each in estimates]
         completed = list(estimates)
         order = range(len(frames))
         for neighbour, t in (*pairwise(order), *pairwise(reversed(order))):
             recovered = self._recover(frames[t], found[t], found[neighbour])
-            if not np.array_equal(recovered.xy, found[t].xy):
+            is_whole = len(recovered.peaks) >= len(found[t].peaks)
+            if is_whole and not np.array_equal(recovered.xy, found[t].xy):
                 found[t] = recovered
                 completed[t] = self.detection.conclude(recovered.to_estimates())
         return completed
+
+    def _reopen(self, found: Estimates) -> _Found:
+        """Return concluded instances with crops around their poses, and their scores unrated."""
+        centers = (found.xy.min(axis=1) + found.xy.max(axis=1)) / 2
+        ratings = self.detection.rate(replace(found, scores=np.ones_like(found.scores)))
+        scores = np.divide(found.scores, ratings, out=found.scores.copy(), where=ratings > 0)
+        return _Found(Detections(centers, found.sides, scores), found.peaks)
 
     def _search(self, frame: Frame, last: _Found, check_all: bool) -> tuple[_Found, bool]:
         """Return the instances by the detector, and whether all animals continue without doubt."""

@@ -85,7 +85,8 @@ class Chain:
     def pairs(self) -> Pairs:
         """The left and right keypoints that are told apart over time."""
         model = self.pose.model
-        return model.keypoints["flip_pairs"] if self.films_people and model.decode_over_time else ()
+        is_decoded = self.films_people and model.decode_over_time
+        return model.keypoints.get("flip_pairs", ()) if is_decoded else ()
 
     def frames_per_task(self, size: Sequence[int]) -> int:
         """Return how many frames with these two sides in pixels make one step."""
@@ -150,7 +151,7 @@ class Chain:
 
         def compute(indices: list[int]) -> list[_Seen]:
             # A model errs otherwise on a mirror image, so neighbouring keyframes check each other.
-            # The parity of the bits alternates at every spacing that halving leads to.
+            # The parity of an index's bits, unlike its own, also varies at an even spacing.
             mirrored = [t for t in indices if self.pairs and t.bit_count() % 2]
             plain = [t for t in indices if t not in mirrored]
             seen = dict(zip(plain + mirrored, look(plain, False) + look(mirrored, True)))
