@@ -67,9 +67,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--crop", action="store_true", help="follow the subject, for a model trained on such crops"
     )
     parser.add_argument("--box", **BOX_OPTION)
-    parser.add_argument(
-        "--driving-box", **BOX_OPTION | {"help": "follow the face in this part of the video"}
-    )
+    driving_box: dict[str, Any] = BOX_OPTION | {"help": "follow the face in this part of the video"}
+    parser.add_argument("--driving-box", **driving_box)
     parser.add_argument(
         "--face-model", metavar="REF", help="crop both faces with this portrait model's face finder"
     )

@@ -17,6 +17,7 @@ MAX_SIGMAS = 6  # further out, a Gaussian has denormal values, which are slow
 GAIN_RANGE = (0.1, 4.0)
 CONTRAST_RANGE = (1.0, 1.6)  # of the picture, relative to the clip
 DETAIL_BLUR = 0.02  # contrast is measured without finer detail, which is sharpness or noise
+MIN_FULL_CHROMA = 0.6  # of the clip's chroma; only a picture with less fades what it borrows
 EYELID_CHROMA = 0.4  # the share of its own hue that a borrowed eye keeps
 TEETH_WHITENESS = (1.05, 1.25)  # relative to the skin's: where teeth begin, and where they are sure
 
@@ -66,7 +67,7 @@ class ColourTransfer:
         borrowed = _measure_variation(self._gain * driving_image, self.light, skin)
         contrast, saturation = own / (borrowed + MIN_WEIGHT)
         self.contrast = float(contrast.clamp(*CONTRAST_RANGE))
-        self._saturation = float(saturation.clamp_max(1))
+        self._saturation = float((saturation / MIN_FULL_CHROMA).clamp_max(1))
 
     def skin(self, image: Tensor, chroma: float = 1.0) -> Tensor:
         """Recolour pixels (1, 3, S, S) of the clip, or differences of them."""

@@ -11,6 +11,7 @@ from itertools import pairwise
 import cv2
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
+from numpy.typing import ArrayLike
 
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from zoo.inference.chain.estimates import Estimates
@@ -138,7 +139,7 @@ def _decode_shot(
     return points
 
 
-def _iter_runs(is_shown: Array) -> Iterator[Array]:
+def _iter_runs(is_shown: ArrayLike) -> Iterator[Array]:
     """Yield the indices of each run of consecutive frames that a mask (T,) selects."""
     shown = np.flatnonzero(is_shown)
     return filter(len, np.split(shown, np.flatnonzero(np.diff(shown) > 1) + 1))
