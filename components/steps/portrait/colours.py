@@ -19,6 +19,7 @@ CONTRAST_RANGE = (1.0, 1.6)  # of the picture, relative to the clip
 DETAIL_BLUR = 0.02  # contrast is measured without finer detail, which is sharpness or noise
 MIN_FULL_CHROMA = 0.6  # of the clip's chroma; only a picture with less fades what it borrows
 EYELID_CHROMA = 0.4  # the share of its own hue that a borrowed eye keeps
+TEETH_CHROMA = 4.0  # teeth take the skin's hue only in a picture that has hardly any other
 TEETH_WHITENESS = (1.05, 1.25)  # relative to the skin's: where teeth begin, and where they are sure
 
 
@@ -72,7 +73,7 @@ class ColourTransfer:
     def skin(self, image: Tensor, chroma: float = 1.0) -> Tensor:
         """Recolour pixels (1, 3, S, S) of the clip, or differences of them."""
         shaded = self.light * _shade(image, self.driving_light)
-        return torch.lerp(shaded, self._gain * image, chroma * self._saturation)
+        return torch.lerp(shaded, self._gain * image, min(chroma * self._saturation, 1))
 
     def eyes(self, image: Tensor) -> Tensor:
         """Recolour pixels (1, 3, S, S) of the clip's eyes."""
@@ -83,7 +84,8 @@ class ColourTransfer:
         teeth = ramp(_whiteness(image) / _whiteness(self.driving_light), TEETH_WHITENESS)
         # Teeth take the light of the picture, but not all the darkness of its skin.
         brightening = self._gain.mean(dim=1, keepdim=True) ** (-teeth / 2)
-        return self.skin(image) * brightening * self._darkening(image)
+        colours = torch.lerp(self.skin(image), self.skin(image, TEETH_CHROMA), teeth)
+        return colours * brightening * self._darkening(image)
 
     def _darkening(self, image: Tensor) -> Tensor:
         """Without the picture's deeper shadows, lashes and an open mouth would look like skin."""

@@ -29,7 +29,6 @@ from registry.protocols import Encoder
 NUM_CANDIDATES = 7  # each takes a pass through the encoder
 MIN_EXPOSURE = 0.6  # of the clip's median; a darker frame belongs to a fade
 MAX_EYE_DEVIATION = 1.5  # times the median difference from the usual eyes; more is a blink
-MIN_BLINK_SHARE = 0.05  # of the brightness at the eyes, which a blink changes by more
 NOISE_DISTANCE = 0.05  # up to which two thumbnails show the same
 REGION_LEVEL = 0.9  # the weight from which a feature belongs to the mouth or the eyes
 MAX_EYE_DEFICIT = 0.03  # of their likeness, against the best frame; closed eyes have more
@@ -77,7 +76,8 @@ def choose_reference(
         rating = (1 - EYE_SHARE) * mouth + EYE_SHARE * eyes[reference.number]
         rating += SYMMETRY_WEIGHT * reference.face.symmetry(mouth_weights)
         rating -= OPENING_COST * openings[reference.number]
-        if prefer_first and reference.number == 0:
+        is_blink = eyes[reference.number] < max(eyes.values()) - MAX_EYE_DEFICIT
+        if prefer_first and reference.number == 0 and not is_blink:
             rating += RESTING_FIRST_FRAME_BONUS if track.begins_at_rest() else FIRST_FRAME_BONUS
         return rating
 
@@ -86,8 +86,7 @@ def choose_reference(
     frames = clip.read([sample.number for sample in candidates])
     references = list(map(describe, candidates, frames))
     eyes = {each.number: likeness(face, each.face, eye_weights) for each in references}
-    least = max(eyes.values()) - MAX_EYE_DEFICIT
-    return max((each for each in references if eyes[each.number] >= least), key=rate)
+    return max(references, key=rate)
 
 
 def likeness(face: Face, other: Face, region: Region) -> float:
@@ -109,9 +108,8 @@ def _pick_candidates(samples: Sequence[Sample]) -> list[Sample]:
     thumbnails = torch.stack([sample.thumbnail for sample in samples])  # (N, s, s)
     eyes = (thumbnails * eye_weights(THUMBNAIL_SIZE, thumbnails)).flatten(1)
     deviations = (eyes - eyes.quantile(0.5, dim=0)).norm(dim=1)
-    noise = MIN_BLINK_SHARE * eyes[0].norm()
     limit = MAX_EYE_DEVIATION * deviations.quantile(0.5) + NOISE_DISTANCE
-    is_usual = deviations <= limit.maximum(noise)
+    is_usual = deviations <= limit
     mouths = (thumbnails * mouth_weights(THUMBNAIL_SIZE, thumbnails)).flatten(1)
     distances = torch.cdist(mouths, mouths)  # (N, N)
     chosen = [int(is_usual.int().argmax())]
