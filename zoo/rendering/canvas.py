@@ -25,6 +25,7 @@ from registry.contract import Layers, Outputs, need
 from registry.errors import ConfigError
 from registry.image_size import aspect_of
 from zoo.models.preprocess import Preprocess
+from zoo.models.suitability import warn_if_stretched, warn_if_unusual
 from zoo.rendering.display_aspect import Image, display_size, resize
 
 LAYERS = ("mask", "foreground", "background")
@@ -50,11 +51,7 @@ class Drawing:
         self.preprocess: Preprocess = model.preprocess
         if box is not None:
             self.require_own_size("--box")
-            if len(box) != 4 or min(box[2:]) < 1:
-                raise ValueError(
-                    f"--box {tuple(box)} must be left, top, width and height, in pixels."
-                )
-            self.preprocess = replace(self.preprocess, crop=(box[0], box[1], box[2], box[3]))
+            self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"))
 
     def require_own_size(self, option: str) -> None:
         """Refuse an option that pastes into the picture, for a model that draws only its square."""
@@ -73,6 +70,13 @@ class Drawing:
             aspect = aspect_of(preprocess.image_size)
             return Canvas(picture, source_window(size, preprocess.fit, preprocess.crop, aspect))
         return SquareCanvas(*preprocess.fitted(picture))
+
+    def check(self, pictures: Sequence[Image], name: str | Path, hint: str = "") -> None:
+        """Warn if the pictures of an input do not suit the model; ``hint`` tells how to crop."""
+        size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
+        warn_if_stretched(self._model, np.array([size]), str(name), hint)
+        seen = [self.preprocess.fitted(picture)[0] for picture in pictures]
+        warn_if_unusual(self._model, seen, str(name))
 
     def reopen(self, fitted: tuple[Image, NDArray[Any]], read: Callable[[], Image]) -> Canvas:
         """Return a canvas from what ``preprocess.fitted`` gave, or else ``read`` its picture."""
@@ -100,6 +104,13 @@ class Drawing:
         last = self.to_tensor([canvas.region])  # one at a time, since they may be large
         iterate = iterate or partial(iter_released_forecast, self._model)
         return (batch[0] for batch in iterate(frames, steps, last, **options))
+
+
+def to_crop(box: Sequence[int], flag: str) -> Crop:
+    """Return the box that the user has given with a flag; raise ValueError if it is malformed."""
+    if len(box) != 4 or min(box[2:]) < 1:
+        raise ValueError(f"{flag} {tuple(box)} must be left, top, width and height, in pixels.")
+    return box[0], box[1], box[2], box[3]
 
 
 def check_layer(layer: str, names: Sequence[str]) -> None:

@@ -7,7 +7,8 @@ Where the detector loses an animal, as under another one, it is looked for where
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -18,6 +19,7 @@ from registry.thresholds import PredictThresholds
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
+from zoo.inference.chain.presence import MAX_CONTACT_DISTANCE
 from zoo.recordings.frame import Array, Frame
 
 
@@ -54,6 +56,8 @@ class Follower:
 
     Attributes:
         detection, pose, zoom: as in ``Chain``; the pose estimator must take guides.
+        guides_always: if not, a pose is guided only near another one, or where it was lost. Guides
+            hide the other peaks of a heatmap, such as a walker's second foot.
         detections: of each frame so far; where the detector was spared, the crops.
         first_pass: the first batch of crops with its landmarks.
     """
@@ -61,6 +65,7 @@ class Follower:
     detection: TopDown
     pose: PoseEstimator
     zoom: float
+    guides_always: bool = True
     detections: list[Detections] = field(default_factory=list)
     first_pass: ForwardPass | None = None
 
@@ -75,7 +80,7 @@ class Follower:
         last, found, is_stable = self._estimate(frames[0], nothing), [], False
         for t, frame in enumerate(frames):
             if is_stable and t % self.thresholds.detection_interval:
-                followed = self._follow(frame, last)
+                followed = self._follow(frame, last, self._needs_guides(last))
                 if is_stable := self._is_stable(followed, last):
                     self.detections.append(last.crops)
                     found.append(last := followed)
@@ -88,6 +93,29 @@ class Follower:
                 found[t] = self._recover(frames[t], found[t], found[t + 1])
         return [self.detection.conclude(each.to_estimates()) for each in found]
 
+    def complete(self, frames: Sequence[Frame], estimates: Sequence[Estimates]) -> list[Estimates]:
+        """Return the instances of each frame, with those that are seen where a neighbour has them.
+
+        This serves frames that were not followed one by one.
+        """
+        found = [self._reopen(each) for each in estimates]
+        completed = list(estimates)
+        order = range(len(frames))
+        for neighbour, t in (*pairwise(order), *pairwise(reversed(order))):
+            recovered = self._recover(frames[t], found[t], found[neighbour])
+            is_whole = len(recovered.peaks) >= len(found[t].peaks)
+            if is_whole and not np.array_equal(recovered.xy, found[t].xy):
+                found[t] = recovered
+                completed[t] = self.detection.conclude(recovered.to_estimates())
+        return completed
+
+    def _reopen(self, found: Estimates) -> _Found:
+        """Return concluded instances with crops around their poses, and their scores unrated."""
+        centers = (found.xy.min(axis=1) + found.xy.max(axis=1)) / 2
+        ratings = self.detection.rate(replace(found, scores=np.ones_like(found.scores)))
+        scores = np.divide(found.scores, ratings, out=found.scores.copy(), where=ratings > 0)
+        return _Found(Detections(centers, found.sides, scores), found.peaks)
+
     def _search(self, frame: Frame, last: _Found, check_all: bool) -> tuple[_Found, bool]:
         """Return the instances by the detector, and whether all animals continue without doubt."""
         [detections], count = self.detection.detect([frame], self.zoom), self.detection.given_count
@@ -98,11 +126,13 @@ class Follower:
         seen, shifts = last.take(rows), listed.centers[columns] - last.crops.centers[rows]
         # The detector's centres jitter, so only a larger shift is taken for a move.
         is_fast = distances[rows, columns] > self.thresholds.max_stable_shift * seen.crops.sides
+        is_guided = self._needs_guides(last)
         guides = seen.xy + (shifts * is_fast[:, None])[:, None]
-        found = self._estimate(frame, listed[columns], guides)
+        found = self._estimate(frame, listed[columns], guides if is_guided else None)
         is_stable = len(rows) == count and self._is_stable(found, seen)
         has_dropped = found.mean_score < self.thresholds.doubtful_score_ratio * seen.mean_score
-        self._check(frame, found, check_all | is_fast | has_dropped)
+        if is_guided:
+            self._check(frame, found, check_all | is_fast | has_dropped)
         if count:
             found = found.join(self._find_again(frame, last.take(_others(len(last.peaks), rows))))
         kept, new = self._choose(found), listed[_others(len(listed), columns)]
@@ -121,9 +151,16 @@ class Follower:
         rates = self.detection.rate(kept.to_estimates())
         return kept, is_stable and int((rates >= self.thresholds.min_expected_score).sum()) == count
 
-    def _follow(self, frame: Frame, last: _Found) -> _Found:
+    def _needs_guides(self, last: _Found) -> bool:
+        if self.guides_always:
+            return True
+        distances = np.linalg.norm(last.crops.centers[:, None] - last.crops.centers, axis=-1)
+        np.fill_diagonal(distances, np.inf)
+        return bool((distances < MAX_CONTACT_DISTANCE * last.crops.sides).any())
+
+    def _follow(self, frame: Frame, last: _Found, is_guided: bool = True) -> _Found:
         """Return the poses near those of a neighbouring frame; their crops move with them."""
-        crops, peaks = found = self._estimate(frame, last.crops, last.xy)
+        crops, peaks = found = self._estimate(frame, last.crops, last.xy if is_guided else None)
         centers = crops.centers + np.median(found.xy - last.xy, axis=1)
         return _Found(Detections(centers, crops.sides, crops.scores), peaks)
 
@@ -154,10 +191,12 @@ class Follower:
         expected = np.maximum(lost.mean_score, self.detection.min_mean_score)
         is_near = _moves(found.xy, lost.xy) < self.thresholds.max_stable_shift * lost.crops.sides
         is_visible = found.mean_score >= self.thresholds.lost_score_ratio * expected
+        if not self.detection.given_count:  # nothing but a clear pose says that it is still there
+            is_visible &= found.mean_score >= self.detection.min_mean_score
         return found.take(is_near & is_visible)
 
     def _recover(self, frame: Frame, found: _Found, later: _Found) -> _Found:
-        """Look for each animal of the next frame that has no pose near it in this one."""
+        """Look for each animal of a neighbouring frame that has no pose near it in this one."""
         moves = _moves(later.xy[:, None], found.xy) / later.crops.sides[:, None]
         lost = later.take(_others(len(later.peaks), match(moves, self.thresholds.max_shift)[0]))
         return self._choose(found.join(self._find_again(frame, lost))) if len(lost.peaks) else found
