@@ -18,7 +18,7 @@ from registry.type_aliases import Array
 Normaliser = Literal["image", "eyes", "pixels"]
 Eyes = Sequence[int | Sequence[int]]
 UNITS = {"image": "% of image", "eyes": "% of eye distance", "pixels": "px"}
-MAX_BLOCK_ROWS = 2**14
+MAX_BLOCK_ROWS = 2**12
 _MIN_EYE_DISTANCE = 1 / 64  # eyes closer to each other than one pixel of 128 are not a usable unit
 
 

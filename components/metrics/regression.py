@@ -208,13 +208,16 @@ class Regression(KeypointScore):
         targets = np.concatenate(self.fit_targets)
         order = flip_order(targets.shape[1], self.flip_pairs)
         annotated = np.isfinite(targets).all(axis=(1, 2))
+        if not annotated.all():  # each copy takes hundreds of megabytes on Human3.6M
+            targets = targets[annotated]
         x = self._features(np.concatenate(self.fit_predictions)[annotated], self.intercept)
-        targets = targets[annotated]  # on its own, to free the whole before the next copy
-        targets = np.add(targets, self.shift, dtype=float)
-        targets, inliers = fix_swapped_labels(x, targets, order, in_place=True)
+        targets, inliers = fix_swapped_labels(x, targets, order, in_place=True, shift=self.shift)
         y = targets.reshape(len(targets), -1)
         blocks = row_blocks(len(y))
-        weights = least_squares((x[rows][inliers[rows]], y[rows][inliers[rows]]) for rows in blocks)
+        weights = least_squares(
+            (x[rows][inliers[rows]], y[rows][inliers[rows]].astype(float) + self.shift)
+            for rows in blocks
+        )
         x_test = self._features(np.concatenate(self.predictions), self.intercept)
         points = (x_test @ weights - self.shift).reshape(len(x_test), -1, 2)
         return self.oracle_flip_score(points, points[:, order])
@@ -237,9 +240,12 @@ class Regression(KeypointScore):
 
     def _features(self, landmarks: Array, intercept: bool) -> Array:
         """Return x then y of each landmark (N, 2 K), and a column of ones for the intercept."""
-        xy = landmarks.astype(float) + self.shift
-        ones = np.ones((len(xy), int(intercept)))
-        return np.concatenate((xy[..., 0], xy[..., 1], ones), axis=1)
+        count = landmarks.shape[1]
+        features = np.ones((len(landmarks), 2 * count + intercept))
+        features[:, :count] = landmarks[..., 0]
+        features[:, count : 2 * count] = landmarks[..., 1]
+        features[:, : 2 * count] += self.shift
+        return features
 
 
 def _to_compact_array(points: Tensor) -> Array:

@@ -17,6 +17,7 @@ from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced
 
 THUMBNAIL_SIZE = 32  # pixels; side of the grey images that are compared
+MAX_PIECES = 32
 MAX_SAMPLES = 500  # images of each dataset, evenly spaced; smaller overlaps may be missed
 # Correlation of two images after subtracting the mean test image. Between different recordings of
 # mice, flies, faces and figures it was at most 0.88; adjacent frames of a video exceed it.
@@ -159,6 +160,9 @@ class FrameSample:
         if not selected:
             return
         self.thumbnails.append(_make_thumbnails(images[selected.start :: self.stride]))
+        if len(self.thumbnails) > MAX_PIECES:  # small tensors between freed images waste the heap
+            self.thumbnails = [torch.cat(self.thumbnails)]
+            self.poses = list(torch.stack(self.poses).unbind()) if self.poses else []
         self.names += [batch.name[i] if batch.name else "" for i in selected]
         if batch.keypoints is not None:
             poses = batch.keypoints[selected.start :: self.stride].flatten(1).cpu()

@@ -11,7 +11,6 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import resource
 import sys
 import tempfile
 import time
@@ -185,6 +184,8 @@ class Tasks:
 
 def run_task(task: str, cfg: dict[str, Any]) -> None:
     """Do a task under the cap, and print its CPU seconds as the last line."""
+    import resource  # which Windows lacks
+
     resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_CAP, MEMORY_CAP))
     tasks = Tasks(cfg)
     if task != "opening":

@@ -49,7 +49,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     mode.add_argument(
         "--best-frame", action="store_true", help="relative to the frame closest to the image"
     )
-    mode.add_argument(
+    parser.add_argument(
         "--reference-frame", type=int, metavar="N", help="relative to this frame, counted from 0"
     )
     parser.add_argument(

@@ -71,7 +71,7 @@ def cross_validation_groups(names: Sequence[str]) -> Array:
 
 
 def fix_swapped_labels(
-    x: Array, truth: Array, order: Sequence[int], *, in_place: bool = False
+    x: Array, truth: Array, order: Sequence[int], *, in_place: bool = False, shift: float = 0.0
 ) -> tuple[Array, Array]:
     """Swap left and right labels where that improves a linear fit, and find outliers.
 
@@ -84,6 +84,7 @@ def fix_swapped_labels(
         truth: (F, J, 2), every keypoint known.
         order: of the keypoints with left and right exchanged.
         in_place: change ``truth`` itself, to save memory.
+        shift: is added to the labels for the fit, which moves its origin.
 
     Returns:
         The labels (F, J, 2), and the inlier mask (F,).
@@ -92,11 +93,12 @@ def fix_swapped_labels(
     blocks = row_blocks(len(x))
     error = np.empty(len(x))
     for _ in range(MAX_SWAP_ROUNDS):
-        weights = least_squares((x[rows], truth[rows].reshape(len(x[rows]), -1)) for rows in blocks)
+        y = truth.reshape(len(truth), -1)
+        weights = least_squares((x[rows], y[rows].astype(float) + shift) for rows in blocks)
         num_swapped = 0
         for rows in blocks:
             labels = truth[rows]  # a view
-            fitted = (x[rows] @ weights).reshape(labels.shape)
+            fitted = (x[rows] @ weights - shift).reshape(labels.shape)
             kept_error = np.linalg.norm(fitted - labels, axis=-1).mean(axis=1)
             swapped_error = np.linalg.norm(fitted - labels[:, order], axis=-1).mean(axis=1)
             swap = swapped_error < kept_error
