@@ -306,9 +306,9 @@ def test_a_checkpoint_of_another_library(tmp_path, content):
     path = tmp_path / "last.pth"
     torch.save(content, path)
     assert error_of(ConfigError, checkpoint.load, path) == (
-        f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'. If a paper's official code "
-        "wrote it, run `keypoint-zoo convert SOURCE FILE --install NAME`, and give that name "
-        "instead."
+        f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'. If a paper's official "
+        "code wrote it, run `keypoint-zoo convert SOURCE FILE --install NAME`, and give that "
+        "name instead."
     )
 
 

@@ -173,5 +173,5 @@ def test_one_sure_point_that_does_not_arrive_calls_for_the_model(score, is_carri
     first = Estimates.of_frame(np.ones(1), np.full(1, 80.0), peaks)
     last = replace(first, peaks=peaks.copy())
     last.peaks[0, 0, 0, 1] += 20
-    between = carry_poses([Frame(texture)] * 4, first, last, DEFAULT_THRESHOLDS)
+    between = carry_poses([Frame(texture)] * 4, first, last, DEFAULT_THRESHOLDS, [(0, 1)])
     assert (between is not None) == is_carried

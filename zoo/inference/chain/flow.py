@@ -1,7 +1,8 @@
 """Carry the poses of two keyframes through the frames between them, with optical flow.
 
 Each point is tracked forward from the first keyframe, and backward from the second. The flow is
-trusted only if most points, and all sure ones, arrive where the other keyframe has them.
+trusted only if most points, and all sure joints of a person, arrive where the other
+keyframe has them.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def carry_poses(
             each is the model's input as a whole.
         first, last: the instances of the two keyframes.
         thresholds: those of the model.
-        pairs: the left and right keypoints, which the two keyframes may name differently.
+        pairs: a person's left and right keypoints, which the keyframes may name differently.
     """
     if (count := len(first.scores)) != len(last.scores):
         return None
@@ -102,13 +103,16 @@ def _carry(
     weights = np.nan_to_num(ends[..., 2].min(axis=0), nan=1.0)
     if weights[~arrives].sum() > thresholds.max_flow_misses * weights.sum():
         return None
-    if (ends[:, ~arrives, 2].min(axis=0) >= SURE_SCORE).any():
+    if pairs and (ends[:, ~arrives, 2].min(axis=0) >= SURE_SCORE).any():
         return None
     share = np.linspace(0, 1, len(frames))[:, None, None]
     line = start + share * (end - start)
     forward, backward = (np.where(np.isnan(track), line, track) for track in (forward, backward))
-    trust = np.nan_to_num(ends[..., 2:], nan=1.0).clip(MIN_SCORE).astype(float) ** SCORE_EXPONENT
-    mix = share * trust[1] / ((1 - share) * trust[0] + share * trust[1])
+    mix = share
+    if pairs:  # people, whose joints are often hidden in one of the two keyframes
+        trust = np.nan_to_num(ends[..., 2:], nan=1.0).clip(MIN_SCORE).astype(float)
+        trust **= SCORE_EXPONENT
+        mix = share * trust[1] / ((1 - share) * trust[0] + share * trust[1])
     xy = [to_pixels(*pair) for pair in zip(forward + mix * (backward - forward), affines)]
     scores = ends[0, :, 2:] + share * (ends[1, :, 2:] - ends[0, :, 2:])
     points: Array = np.concatenate((xy, scores), axis=-1)
