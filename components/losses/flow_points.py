@@ -6,13 +6,12 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.warmup import Warmup
-from components.motions.dis_flow import DisFlow
 from components.ops.flow import sample
 from components.ops.grid import at_least_float32
 from components.ops.image.isotropic import aspect_ratio, to_isotropic
 from components.ops.image.rescale import resize
 from registry.contract import Batch, Outputs, need
-from registry.roles import LOSSES
+from registry.roles import LOSSES, MOTIONS
 
 EPSILON = 1e-5  # under the root of a distance, whose gradient would be infinite at 0
 MAX_FLOW_SIDE = 96  # larger images are reduced for the loss's own estimate of the flow
@@ -84,7 +83,7 @@ def _estimate_movement(batch: Batch, points: Tensor, variance: float) -> tuple[T
     size = [round(scale * side) for side in driving.shape[-2:]]
     driving = resize(driving, size)
     source = resize(need(batch, "source"), size)
-    estimator = DisFlow()
+    estimator = MOTIONS.get("motions/dis_flow")()
     forward = sample(estimator(driving, source), points, variance)
     backward = sample(estimator(source, driving), points + forward, variance)
     round_trip = to_isotropic(forward + backward, aspect_ratio(driving)).norm(dim=-1)

@@ -16,9 +16,15 @@ pytestmark = pytest.mark.slow
 
 VERSIONS = sorted(f.parent.name for f in ROOT.glob("tests/compat/releases/*/members.json.gz"))
 # class -> why no pickle holds it
+PER_CLIP = "it exists only while one clip is drawn, and no model holds it"
 NEVER_PICKLED = {
     "components._compat.rendering:ReleasedRendering": "it exists only while a command draws",
     "components.data.media.decoder:VideoDecoder": "it holds an open file",
+    "components.pipelines.portrait:_ClipDriver": PER_CLIP,
+    "components.steps.expression:ExpressionTransfer": PER_CLIP,
+    "components.steps.face_tracking:FaceTracker": PER_CLIP,
+    "components.steps.face_tracking:TrackedFace": PER_CLIP,
+    "components.steps.head_warping:HeadWarper": PER_CLIP,
     "registry.training.job:Job": "a run is stored as its checkpoint",
     "zoo.inference.chain.resume_file:ResumeFile": "it exists only within a call of predict",
 }

@@ -135,7 +135,9 @@ def test_train_prints_plain_lines_and_ends_with_the_scores(run):
         assert f"{scores['baselines'][name]:.3f}" in row
     (low, high), baselines = scores["interval"], scores["baselines"]
     start = lines.index(f"{work}: {ITERATIONS} iterations done") + 2
-    assert lines[start : lines.index("next:")] == [
+    summary = lines[start : lines.index("next:")]
+    assert summary.pop(-3).startswith("warning: the landmarks hardly depend on the image")
+    assert summary == [
         f"direct: {scores['value']:.3f} % of image (lower is better; 95 % interval {low:.3f} .. "
         f"{high:.3f})",
         f"  baselines: predict mean {baselines['predict_mean']:.3f}, untrained "

@@ -169,7 +169,7 @@ def test_the_installed_package_works_without_the_checkout(python, tmp_path, monk
 
     code = "from zoo.commands.new_plugin import run; print(*run('acme').document['files'])"
     made = run(python, "-c", code, cwd=tmp_path).split()
-    assert len(made) == len(new_plugin.TEMPLATE_FILES)
+    assert len(made) == len({*new_plugin.TEMPLATE_FILES, ".gitattributes"})
     assert all((tmp_path / "keypoint-zoo-acme" / file).is_file() for file in made)
 
     words = ("predict", "dir:mine", "picture.png", "--out", "found", "--json")

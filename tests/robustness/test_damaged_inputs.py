@@ -437,7 +437,8 @@ def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
     assert "in/2.png'" in line
     assert "1 frames" in summary
     assert app_module.main(["animate", "run", "face.png", "in", "--out", "a.mp4"]) == 7
-    (line,) = capsys.readouterr().err.splitlines()
+    warning, line = capsys.readouterr().err.splitlines()
+    assert "'in' is a single picture" in warning
     assert line.startswith("left out: ")
     assert "in/2.png'" in line
     if name != "folder":

@@ -288,7 +288,7 @@ def test_rule(name, run):
         snapshots, (status, said) = run_and_disturb(run, writer, patch)
     first = read_out()
     replace_folder("first", "out")
-    assert not list(Path("out").rglob(".*"))
+    assert {path.name for path in Path("out").rglob(".*")} <= {".gitattributes"}  # of a plugin
 
     # A second writer is refused, or waits.
     assert status == REFUSED, said

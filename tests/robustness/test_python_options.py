@@ -61,6 +61,7 @@ def test_describe_metrics_and_help_do_not_depend_on_the_interpreter_keeping_docs
 
 
 CALLS = {"open", "read_text", "write_text", "NamedTemporaryFile", "TextIOWrapper", "fdopen"}
+OPEN_NO_TEXT = {"Image", "archive", "av", "os", "tarfile", "zipfile", "webbrowser"}
 
 
 def unnamed(file):
@@ -71,7 +72,7 @@ def unnamed(file):
         called = node.func
         name = called.attr if isinstance(called, ast.Attribute) else getattr(called, "id", "")
         owner = getattr(getattr(called, "value", None), "id", "")
-        if name not in CALLS or owner in ("Image", "av", "os", "tarfile", "zipfile", "webbrowser"):
+        if name not in CALLS or owner in OPEN_NO_TEXT:
             continue
         text = ast.unparse(node)
         mode = [a.value for a in node.args if isinstance(a, ast.Constant)]
