@@ -11,7 +11,6 @@ import torch
 from torch import Tensor
 
 from components.base_pipeline import BasePipeline
-from components.detectors.drawn_face import DrawnFace
 from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.steps.portrait.expression import ExpressionTransfer
@@ -23,7 +22,7 @@ from components.steps.rendering import RenderingMixin
 from registry._compat.pickles import fills_old_pickles
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
-from registry.roles import PIPELINES
+from registry.roles import DETECTORS, PIPELINES
 
 
 @PIPELINES.register_module("pipelines/portrait")
@@ -144,7 +143,11 @@ class Portrait(RenderingMixin, BasePipeline):
 
     def make_face_search(self) -> FaceSearch:
         """Return a function that yields the faces of an image."""
-        finder: Any = DrawnFace() if self.face_finder is None else self.face_finder
+        finder: Any = (
+            DETECTORS.get("detectors/drawn_face")()
+            if self.face_finder is None
+            else self.face_finder
+        )
         return FaceSearch(finder, self.encoder, self.min_score)
 
     def make_face_tracker(self, frame: Tensor, face: Face) -> FaceTracker:

@@ -247,7 +247,7 @@ def assert_same(found, expected, writer):
         assert names[0] == names[1]
     found, expected = steady(found), steady(expected)
     assert [file for file in expected if found[file] != expected[file]] == []
-    assert not list(Path("out").rglob(".*"))
+    assert {path.name for path in Path("out").rglob(".*")} <= {".gitattributes"}  # of a plugin
 
 
 def run_and_disturb(run, writer, patch):
