@@ -67,7 +67,7 @@ class FeatureReconstruction(nn.Module):
         )
         error = (decoded - target).square().mean(dim=1, keepdim=True)
         weights = foreground + self.background * (1 - foreground)
-        if self.moving:
+        if source and self.moving:
             weights = weights * (1 + self.moving * find_moving(target, source[0], foreground))
         emphasis: Tensor | float = 1.0
         if self._unusual:

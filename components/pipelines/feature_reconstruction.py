@@ -47,7 +47,7 @@ class FeatureReconstruction(BasePipeline):
         sees the skeleton drawn from the landmarks, not a pose image that precedes them
     """
 
-    _pairs = False
+    _encodes_source = False
     critic_parts = ("prior",)
     connect_parts = staticmethod(connect_feature_reconstruction)
 
@@ -76,7 +76,7 @@ class FeatureReconstruction(BasePipeline):
         self.fills = self.infers | {"drawn", "features", "decoded_features", "warped_landmarks"}
         if prior is not None:
             self.fills |= {"pose_critic"}
-        self._pairs = pairs
+        self._encodes_source = pairs
         if pairs:
             self.fills |= {"source_landmarks", f"extra.{SOURCE_FEATURES}"}
 
@@ -95,7 +95,7 @@ class FeatureReconstruction(BasePipeline):
             pose_critic = self.prior(draw(landmarks), draw(Landmarks(xy=batch.poses)))
         source = encoding
         of_source: dict[str, Any] = {}
-        if self._pairs:
+        if self._encodes_source:
             source = as_encoding(self.encoder(need(batch, "source")))
             of_source["source_landmarks"] = read_landmarks(self.bottleneck, source)
             of_source["extra"] = {SOURCE_FEATURES: without_background(source)}

@@ -7,6 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from registry._compat.members import call_optional
 from registry.contract import need
 from registry.data.loader import (
     RunCache,
@@ -42,8 +43,7 @@ def fit_to_prior(pipeline: nn.Module, cache: RunCache) -> Tensor | None:
     """Pass the prior's poses (N, K, 2) to each part that has ``learn_prior_poses``; return them."""
     poses = read_prior_poses(cache.prior, cache.prior_size, cache.seed)
     for part in pipeline.modules() if poses is not None else ():
-        if learn := getattr(part, "learn_prior_poses", None):
-            learn(poses)
+        call_optional(part, "learn_prior_poses", "poses", poses)
     return poses
 
 
