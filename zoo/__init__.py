@@ -46,6 +46,7 @@ from zoo.models.listing import list_entries as list  # noqa: E402
 from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
+    from registry.runtime.precision import use_precision as use_precision
     from zoo.distillation.distill import distill as distill
     from zoo.fewshot.fit import fit as fit
     from zoo.hub.upload import push as push
@@ -86,6 +87,7 @@ _LAZY_IMPORTS = {
     "pull": "zoo.models.pull",
     "push": "zoo.hub.upload",
     "save": "zoo.models.publishing.save",
+    "use_precision": "registry.runtime.precision",
     "verify": "zoo.models.verify",
 }
 __all__ = ["Entry", "list", "names", "register_index", *_LAZY_IMPORTS]

@@ -8,7 +8,7 @@ from torch import Tensor, nn
 from components.ops.confidence import MIN_SCORE
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import axis
-from components.ops.local_mean import mean_around_peak
+from components.ops.local_mean import find_peak, mean_around_peak
 from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
 from registry.roles import BOTTLENECKS
@@ -78,7 +78,7 @@ class Pictorial(nn.Module):
     def forward(self, maps: Tensor) -> Landmarks:
         maps = maps.contiguous()  # read twice
         prob = spatial_softmax(maps, 1.0)
-        xy, mass = mean_around_peak(prob, _argmax(prob), self.radius)
+        xy, mass = mean_around_peak(prob, find_peak(prob), self.radius)
         if not self.max_penalty:
             return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
         more_confident = mass[:, None, :] > mass[..., None]  # (B, landmark, partner)
@@ -89,17 +89,6 @@ class Pictorial(nn.Module):
             expected = xy[..., i].gather(1, partner)[..., None] + offset
             penalty = (axis(size, like=prob) - expected).square() * precision[..., None] / 2
             penalties.append(penalty.clamp_max(self.max_penalty))
-        peak = _argmax(maps.detach() - penalties[0][..., None, :], row_penalty=penalties[1])
+        peak = find_peak(maps.detach() - penalties[0][..., None, :], row_penalty=penalties[1])
         xy, mass = mean_around_peak(prob, peak, self.radius)
         return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
-
-
-def _argmax(maps: Tensor, row_penalty: Tensor | float = 0.0) -> Tensor:
-    """Return the flat index (B, K) of the maximum of maps (B, K, h, w), less a penalty (B, K, h).
-
-    The row is found first, because ``amax`` is vectorised on a CPU and ``argmax`` is not.
-    """
-    width = maps.shape[-1]
-    row = (maps.amax(dim=-1) - row_penalty).argmax(dim=-1)
-    values = maps.gather(2, row[..., None, None].expand(-1, -1, 1, width))[:, :, 0]
-    return row * width + values.argmax(dim=-1)

@@ -115,7 +115,7 @@ class FusionHead(nn.Module):
     def forward(self, pixels: Tensor, features: Tensor) -> tuple[Tensor, Tensor]:
         if self.training:
             kept = F.dropout(torch.ones_like(features[:, :1]), PATCH_DROPOUT)
-            features = F.dropout2d(features, CHANNEL_DROPOUT) * kept
+            features = F.dropout2d(features, CHANNEL_DROPOUT).mul_(kept)
         fine = self.stem(pixels - 0.5)
         middle = self.down(fine)
         x = self.project(features)

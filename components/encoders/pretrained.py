@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import nullcontext
+from functools import partial
 from typing import Any
 
 import torch
@@ -15,11 +16,12 @@ from components.layers.pretrained.backbone import fixed_input_size, load_backbon
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from components.ops.backend.tracing import is_exporting
 from registry.contract import Encoding
-from registry.data.feature_cache import active_feature_cache
+from registry.data.feature_cache import FeatureCache, active_feature_cache
 from registry.image_size import ImageSize, as_pair
 from registry.ports import Ports
 from registry.roles import ENCODERS
 from registry.runtime.device import fast_bfloat16
+from registry.runtime.precision import EXACT
 
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
 
@@ -83,6 +85,14 @@ class Pretrained(BackboneEncoder):
             maps = self._features(image)
         return Encoding(maps=maps, features=maps)
 
+    def in_precision(self, precision: str) -> Pretrained | None:
+        """Return a copy for inference with its backbone in a lower precision, if that suits it."""
+        converted: Pretrained | None = self._convert_backbone(precision, as_pair(self.input_size))
+        if converted is not None:  # its features must never be cached as those of this one
+            converted._settings = f"{self._settings} {precision}"
+            converted._key_memo = (None, "")
+        return converted
+
     def _features(self, image: Tensor) -> Tensor:
         size = as_pair(self.input_size)
         if image.shape[-2:] != size:
@@ -94,7 +104,11 @@ class Pretrained(BackboneEncoder):
         )
         with torch.autocast(device, torch.bfloat16) if is_mixed else nullcontext():
             first, *others = self.backbone(image)
-        resized = (F.interpolate(maps, first.shape[-2:], mode="bilinear") for maps in others)
+        size = first.shape[-2:]
+        resized = (
+            maps if maps.shape[-2:] == size else F.interpolate(maps, size, mode="bilinear")
+            for maps in others
+        )
         return torch.cat((first, *resized), dim=1)
 
     @torch.compiler.disable  # type: ignore[untyped-decorator]
@@ -102,7 +116,19 @@ class Pretrained(BackboneEncoder):
         cache = active_feature_cache()
         if cache is None:
             return self._features(image)
-        return cache(self._features, self._key() if cache.stores(image.device) else "", image)
+        key = self._key() if cache.stores(image.device) else ""
+        return cache(partial(self._features_for, cache), key, image)
+
+    def _features_for(self, cache: FeatureCache, image: Tensor) -> Tensor:
+        """Compute features in the precision of a cache; only a missing entry converts anything."""
+        if cache.precision == EXACT or image.dtype != torch.float32:
+            return self._features(image)
+        if not image.is_cpu:  # there, a copy costs less than the key
+            return (self.in_precision(cache.precision) or self)._features(image)
+        key = self._key()
+        if key not in cache.networks:
+            cache.networks[key] = self.in_precision(cache.precision)
+        return (cache.networks[key] or self)._features(image)
 
     def _key(self) -> str:
         """Return the hash of weights and settings; it is computed again if a tensor has changed."""

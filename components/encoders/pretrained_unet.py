@@ -19,6 +19,7 @@ from registry.roles import ENCODERS
 
 RESNET18 = "hf:timm/resnet18.a1_in1k@491b427b45c94c7fb0e78b5474cc919aff584bbf"
 ATTENTION_HEADS = 3
+PROBE_SIZE = (64, 64)
 
 
 @ENCODERS.register_module("encoders/pretrained_unet")
@@ -86,6 +87,11 @@ class PretrainedUNet(BackboneEncoder):
         self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in pairs)
         self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in pairs)
         self.head = Conv2d(widths[0], num_landmarks, 3, padding=1)
+
+    def in_precision(self, precision: str) -> nn.Module | None:
+        """Return a copy for inference with its backbone in a lower precision, if that suits it."""
+        converted: nn.Module | None = self._convert_backbone(precision, PROBE_SIZE)
+        return converted
 
     def forward(self, image: Tensor) -> Encoding:
         levels = self.backbone((image - self.mean) / self.std)

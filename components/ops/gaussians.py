@@ -25,11 +25,13 @@ def spatial_softmax(logits: Tensor, temperature: float = 1.0) -> Tensor:
     Source: factorized sec 3
     """
     # contiguous, or the maximum and the softmax take twice as long
-    flat = at_least_float32(logits).contiguous().flatten(2) / temperature
+    maps = at_least_float32(logits).clone(memory_format=torch.contiguous_format)
+    if isinstance(temperature, Tensor) or temperature != 1:
+        maps = maps.flatten(2) / temperature
     # in place, outside autograd: logits this far below the maximum have negligible gradients
-    values = flat.detach()
+    values = maps.detach().flatten(2)
     values.clamp_(min=values.amax(dim=-1, keepdim=True) - MAX_EXPONENT)
-    return flat.softmax(dim=-1).view_as(logits)
+    return maps.flatten(2).softmax(dim=-1).view_as(logits)
 
 
 def moments(prob: Tensor, grid: Grid = "half_pixel") -> tuple[Tensor, Tensor]:

@@ -11,6 +11,17 @@ from components.ops.grid import around
 from components.ops.pixel_coordinates import from_pixel
 
 
+def find_peak(maps: Tensor, row_penalty: Tensor | float = 0.0) -> Tensor:
+    """Return the flat index (B, K) of the maximum of maps (B, K, h, w), less a penalty (B, K, h).
+
+    The row is found first, because ``amax`` is vectorised on a CPU and ``argmax`` is not.
+    """
+    width = maps.shape[-1]
+    row = (maps.amax(dim=-1) - row_penalty).argmax(dim=-1)
+    values = maps.gather(2, row[..., None, None].expand(-1, -1, 1, width))[:, :, 0]
+    return row * width + values.argmax(dim=-1)
+
+
 def mean_around_peak(prob: Tensor, peak: Tensor, radius: float) -> tuple[Tensor, Tensor]:
     """Return the mean position and the probability mass within ``radius`` of each map's peak.
 

@@ -25,6 +25,7 @@ from components.ops.image.isotropic import (
 )
 
 Kernel = Literal["r2_log_r2", "l1"]
+CONVERGED = 8  # an inverse with an error of so many roundings gets no better
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +75,7 @@ class Spline:
         needs_grad = any(
             tensor.requires_grad for tensor in (self.control, self.weight, self.affine)
         )
-        if not (needs_grad or is_traced()) and self.control.stride(0) == 0 and self.control.is_cpu:
+        if not (needs_grad or is_traced()) and self.control.is_cpu and self._shares_control():
             control = tuple(map(tuple, self.control[0].tolist()))
             basis = _grid_basis(
                 control, self.kernel, self.canvas, height, width, grid, self.weight.dtype
@@ -83,6 +84,9 @@ class Spline:
             return (factors @ basis).mT.unflatten(1, (height, width))
         xy = plane(height, width, grid, self.weight).flatten(0, 1)[None]
         return self(xy).unflatten(1, (height, width))
+
+    def _shares_control(self) -> bool:
+        return len(self.control) == 1 or self.control.stride(0) == 0
 
     def slope(self, xy: Tensor) -> Tensor:
         """Return the derivative dT/dp; row i holds the derivatives of coordinate i.
@@ -110,8 +114,11 @@ class Spline:
         guess = (xy - self.canvas * self.affine[..., None, :, 2]) @ inverse_linear
         if self.is_affine or (on_host and not self.weight.any()):
             return guess
+        may_stop = on_host and not (guess.requires_grad or self.weight.requires_grad or is_traced())
         for _ in range(steps):
             error = self(guess) - xy
+            if may_stop and not (error.abs() > CONVERGED * torch.finfo(error.dtype).eps).any():
+                break
             guess = guess - _solve(self.slope(guess), error[..., None])[..., 0]
         return guess
 

@@ -13,6 +13,8 @@ from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
+CHANNEL_HUES = (0, 1 / 3, 2 / 3)  # of red, green and blue, in turns
+
 
 @TRANSFORMS.register_module("transforms/color_jitter")
 class ColorJitter:
@@ -70,9 +72,9 @@ def jitter(image: Tensor, draw: list[Tensor]) -> Tensor:
     to_grey = F.rgb_to_grayscale
     image = (image * (1 + brightness)).clamp(0, 1)
     mean = to_grey(image).mean(dim=(-2, -1), keepdim=True)
-    image = (mean + (image - mean) * (1 + contrast)).clamp(0, 1)
+    image = (image - mean).mul_(1 + contrast).add_(mean).clamp_(0, 1)
     grey_image = to_grey(image)
-    image = (grey_image + (image - grey_image) * (1 + saturation)).clamp(0, 1)
+    image = (image - grey_image).mul_(1 + saturation).add_(grey_image).clamp_(0, 1)
     return shift_hue(image, hue)
 
 
@@ -85,12 +87,9 @@ def shift_hue(image: Tensor, turns: Tensor) -> Tensor:
     high, low = image.amax(dim=1, keepdim=True), image.amin(dim=1, keepdim=True)
     chroma = (high - low).clamp_min(1e-8)
     red, green, blue = image.split(1, dim=1)
-    hue = torch.where(
-        high == red,
-        (green - blue) / chroma,
-        torch.where(high == green, 2 + (blue - red) / chroma, 4 + (red - green) / chroma),
-    )
-    hue = (hue / 6 + turns) % 1
-    # position of each channel on the colour wheel: red 5/6, green 3/6, blue 1/6 ahead
-    k = (upload(torch.tensor([5.0, 3.0, 1.0]), image.device).view(1, 3, 1, 1) + hue * 6) % 6
-    return high - (high - low) * torch.minimum(k, 4 - k).clamp(0, 1)
+    # The hue in sixths of a turn from red. A CPU is slow at `where` and at remainders.
+    distance = 1 + (green + blue - low - red) / chroma
+    hue = distance.copysign(green - blue) / 6 + turns
+    offsets = hue - upload(torch.tensor(CHANNEL_HUES), image.device).view(1, 3, 1, 1)
+    sixths = offsets.sub_(offsets.round()).abs_().mul_(6)
+    return high - (high - low) * sixths.sub_(1).clamp_(0, 1)

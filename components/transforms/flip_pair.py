@@ -63,12 +63,15 @@ class FlipPair:
         mirror = draws[:, 1] & ~swap & (self.flip_pairs is None or len(self.flip_pairs) > 0)
 
         def maybe_mirror(x: Tensor | None) -> Tensor | None:
-            return None if x is None else torch.where(mirror, x.flip(-1), x)
+            if x is None or not x.is_cpu:  # reading the mask would wait for a GPU
+                return None if x is None else torch.where(mirror, x.flip(-1), x)
+            mirrored = x.clone()
+            for row in mirror.flatten().nonzero()[:, 0].tolist():
+                mirrored[row] = x[row].flip(-1)
+            return mirrored
 
-        new_source, new_driving = (
-            torch.where(swap, driving, source),
-            torch.where(swap, source, driving),
-        )
+        new_source = torch.where(swap, driving, source) if self.time else source
+        new_driving = torch.where(swap, source, driving) if self.time else driving
         source_scene, scene = batch.source_scene, batch.scene
         if source_scene is not None and scene is not None:
             source_scene, scene = (

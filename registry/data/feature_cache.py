@@ -1,7 +1,8 @@
 """A disk cache for the outputs of frozen networks, shared by runs and processes.
 
 An entry is one file, ``FOLDER/NETWORK/xx/IMAGE.npy`` in float16, named by the hashes of the
-network's weights and of the image as the network receives it, after any augmentation. It is
+network's weights and of the image as the network receives it, after any augmentation. NETWORK ends
+with the precision of the computation, such as ``-int8``, unless that is float32. An entry is
 therefore valid for every dataset and config, and an interrupted run keeps what it has computed. The
 folder is ``KEYPOINT_ZOO_FEATURE_CACHE``, by default ``~/.cache/keypoint-zoo/features``; it can be
 deleted at any time. A checksum follows the array in each file, and an entry that does not match it
@@ -23,6 +24,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import torch
@@ -30,6 +32,7 @@ from torch import Tensor
 
 from registry.errors import format_error
 from registry.io.atomic import atomic_write
+from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 
 MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
@@ -68,18 +71,31 @@ class FeatureCache:
         count_images: returns how many different images the caller will pass. It is
             called before the first entry is written, to announce the size of the cache.
         say: prints a line.
+        precision: in which the networks compute; see :mod:`registry.runtime.precision`.
 
     Attributes:
         enabled: if false, the features are computed at every use.
+        networks: by key, the copies of networks in that precision; None for one that has none.
     """
 
     def __init__(
-        self, count_images: Callable[[], int], say: Callable[[str], None] = write_line
+        self,
+        count_images: Callable[[], int],
+        say: Callable[[str], None] = write_line,
+        precision: str = EXACT,
     ) -> None:
+        self.precision = precision
+        self._was_used = False
+        self.networks: dict[str, Any] = {}
         self.folder = cache_folder()
         self.count_images, self.say = count_images, say
         self.announced, self.writable = False, True
         self.enabled = os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") != "off"
+
+    @property
+    def was_lowered(self) -> bool:
+        """Whether it has returned any features of a precision below float32."""
+        return self._was_used and self.precision != EXACT
 
     def stores(self, device: torch.device) -> bool:
         """Return whether the features of a network on this device are kept."""
@@ -96,6 +112,7 @@ class FeatureCache:
         Shapes:
             (B, 3, H, W) -> (B, C, h, w), channels last, in the dtype of the images
         """
+        self._was_used = True
         if not self.stores(images.device):
             parts = [part.to(images.dtype) for part in _compute(network, images)]
             return torch.cat(parts).movedim(-1, 1)
@@ -116,7 +133,8 @@ class FeatureCache:
         digest = hashlib.sha256(str(image.shape).encode())
         digest.update(image.data)
         name = digest.hexdigest()[:32]
-        return self.folder / key[:16] / name[:2] / f"{name}.npy"
+        network = key[:16] if self.precision == EXACT else f"{key[:16]}-{self.precision}"
+        return self.folder / network / name[:2] / f"{name}.npy"
 
     def _write(self, file: Path, features: Tensor) -> None:
         if not self.writable:

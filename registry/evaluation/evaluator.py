@@ -36,6 +36,7 @@ from registry.evaluation.results_table import RIDGE_KEY
 from registry.field_checks import find_missing_field
 from registry.io.atomic import atomic_write
 from registry.runtime.allocator import release_freed_memory
+from registry.runtime.precision import PRECISION_KEY
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
 from registry.typecheck import is_shipped
@@ -262,6 +263,7 @@ def evaluate(
         has them. ``of`` says what was measured: the metric as configured, type and split of the
         test data, and a ``digest`` that two scores share if they can be compared. ``left_out``
         names the protocols without data, and why; ``warnings`` lists leaks of test data.
+        ``precision`` is that of a frozen backbone, unless it is float32.
 
     Raises:
         ConfigError: there is no data for any protocol, or one with ``landmarks`` needs more.
@@ -333,6 +335,8 @@ def evaluate(
         for key, result in results.items():  # compare like with like
             if RIDGE_KEY in result.get("extra", {}):
                 row["extra"][f"{key} {RIDGE_KEY}"] = result["extra"][RIDGE_KEY]
+        if cache.was_lowered:
+            row[PRECISION_KEY] = cache.precision
         if left_out:
             row["left_out"] = left_out
         if warnings := [*leakage_warnings, *row.get("warnings", ()), *_warn_if_too_exact(row)]:

@@ -32,9 +32,12 @@ class Network(Protocol):
             ``weights``, and ``weights="random"`` builds it without them.
         differentiable: whether gradients pass through it; if not, :func:`registry.check` asks for
             none.
+        in_precision: optional method that takes ``int8`` or ``bfloat16``, and returns a faster copy
+            for inference, or None. ``predict`` and ``animate`` run that copy on longer inputs.
     """
 
     example: ClassVar[Any] = None
+    in_precision: ClassVar[Any] = None
     fetches_weights: ClassVar[bool] = False
     differentiable: ClassVar[bool] = True
 

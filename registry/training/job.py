@@ -33,7 +33,9 @@ from registry.evaluation.evaluator import (
 from registry.field_checks import check_metrics
 from registry.io import checkpoint, provenance
 from registry.runtime import progress
+from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
+from registry.runtime.precision import EXACT, PRECISION_KEY, select_precision
 from registry.training.custom_hooks import load_hook_state, save_hook_state
 from registry.training.dashboards import Dashboards
 from registry.training.dry_run import dry_run
@@ -54,6 +56,7 @@ class Job:
         resume: checkpoint to continue from, or None.
         init_root, find_weights: as for :func:`registry.training.runner.train_and_evaluate`.
         draws: the run will end by drawing its results, which the trial step then tries too.
+        trial_step: whether a new run begins with one.
 
     Attributes:
         module: pipeline and losses.
@@ -96,6 +99,7 @@ class Job:
         init_root: Path | None = None,
         find_weights: FindWeights | None = None,
         draws: bool = False,
+        trial_step: bool = True,
     ) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
         self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
@@ -134,7 +138,7 @@ class Job:
         losses = build_losses(cfg.get("losses", {}), "losses", "losses")
         transforms = build_initialized(list(self.data.transforms), "data.transforms", "transforms")
         if resume is None:
-            self.warnings = dry_run(cfg, self.datasets, metrics, draws)
+            self.warnings = dry_run(cfg, self.datasets, metrics, draws) if trial_step else ()
             self.cfg, self.init_notes = load_initial_weights(
                 pipeline, cfg, self.init_root, find_weights
             )
@@ -144,6 +148,7 @@ class Job:
             pipeline, losses, transforms, rematerialize=self.settings.checkpointing
         )
         to_channels_last(self.module)
+        self.feature_cache.precision = self._select_precision()
         self.ema: AveragedModel | None = None
         if self.state is not None:
             self._check_state(self.state, str(resume))
@@ -152,6 +157,17 @@ class Job:
     def trainee(self) -> TrainModule:
         """Alias of ``module``, for the hooks of plugins written against earlier releases."""
         return self.module
+
+    def _select_precision(self) -> str:
+        """Return the precision of the frozen backbones, which a resumed run keeps."""
+        has_backbone = any(
+            getattr(module, "frozen", False) is True and getattr(module, "in_precision", None)
+            for module in self.module.modules()
+        )
+        if not has_backbone or self.settings.fsdp:  # a shard of a weight cannot be converted
+            return EXACT
+        begun = None if self.state is None else self.state.get(PRECISION_KEY, EXACT)
+        return select_precision(select_device(), begun)
 
     def _count_images(self) -> int:
         """Return how many different images the run passes to a frozen backbone."""
@@ -269,6 +285,7 @@ class Job:
                 "ema_count": int(self.ema.n_averaged) if self.ema is not None else 0,
                 "optimizer": optimizer,
                 "ranks": rank_states,
+                PRECISION_KEY: self.feature_cache.precision,
                 "batch": self.settings.batch_size * runner.world_size,
                 "hooks": save_hook_state(runner, model, iteration),
                 "stopped_early": runner.train_loop.stop_training,

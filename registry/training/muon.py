@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import Any
 
 import torch
@@ -10,6 +11,7 @@ from torch import Tensor
 # Newton-Schulz iteration: a s + b s^3 + c s^5 drives the singular values s towards 1.
 NS_COEFFICIENTS = (3.4445, -4.775, 2.0315)
 NS_STEPS = (2, 3)  # five in a row would amplify the rounding errors of TF32 too much
+CPU_NS_STEPS = (5,)
 
 
 class Muon(torch.optim.Adam):
@@ -34,41 +36,57 @@ class Muon(torch.optim.Adam):
         """Update all parameters that have a gradient; the gradients of kernels are cleared."""
         skip = getattr(self, "found_inf", None)  # as in fused Adam
         for group in self.param_groups:
-            beta = group["betas"][0]
+            # Kernels with the same outputs share their calls, which take most of the time.
+            batches = defaultdict[tuple[int, int], list[Tensor]](list)
             for kernel in group["params"]:
-                if kernel.ndim != 4 or kernel.grad is None:
-                    continue
-                grad = kernel.grad.add(kernel, alpha=group["weight_decay"])
-                kernel.grad = None  # so that Adam skips it
-                state = self.state[kernel]
-                if not state:  # Adam loads no state without a step
-                    state |= {"step": torch.tensor(0.0), "momentum": torch.zeros_like(kernel)}
-                state["step"] += 1
-                update = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
-                update = update.movedim(1, -1)  # as it lies in memory, which spares two copies
-                direction = orthogonalize(update.flatten(1)).view_as(update).movedim(-1, 1)
-                if skip is not None:
-                    direction = direction.masked_fill(skip > 0, 0)
-                kernel.sub_(direction, alpha=self.factor * group["lr"])
+                if kernel.ndim == 4 and kernel.grad is not None:
+                    batches[len(kernel), kernel.get_device()].append(kernel)
+            for kernels in batches.values():
+                updates = [self._update(kernel, group) for kernel in kernels]
+                directions = orthogonalize_all([update.flatten(1) for update in updates])
+                for kernel, update, direction in zip(kernels, updates, directions):
+                    if skip is not None:
+                        direction = direction.masked_fill(skip > 0, 0)
+                    step = direction.view_as(update).movedim(-1, 1)
+                    kernel.sub_(step, alpha=self.factor * group["lr"])
         super().step()
+
+    def _update(self, kernel: Tensor, group: dict[str, Any]) -> Tensor:
+        """Return a kernel's momentum (D, k, k, C), as it lies in memory; take its gradient."""
+        assert kernel.grad is not None
+        beta = group["betas"][0]
+        decay = group["weight_decay"]
+        grad = kernel.grad.add(kernel, alpha=decay) if decay else kernel.grad
+        kernel.grad = None  # so that Adam skips it
+        state = self.state[kernel]
+        if not state:  # Adam loads no state without a step
+            state |= {"step": torch.tensor(0.0), "momentum": torch.zeros_like(kernel)}
+        state["step"] += 1
+        return grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta).movedim(1, -1)
 
 
 def orthogonalize(matrix: Tensor) -> Tensor:
     """Return a matrix (M, N) with the same singular vectors, and values from about 0.7 to 1.2."""
-    x: Tensor = matrix / (matrix.norm() + 1e-7)
-    for num_steps in NS_STEPS:
-        x = _newton_schulz_factor(x @ x.T, num_steps) @ x
-    return x
+    return orthogonalize_all([matrix])[0]
+
+
+def orthogonalize_all(matrices: list[Tensor]) -> list[Tensor]:
+    """Return :func:`orthogonalize` of matrices that have the same number of rows."""
+    matrices = [x / (torch.linalg.vector_norm(x) + 1e-7) for x in matrices]
+    for num_steps in CPU_NS_STEPS if matrices[0].is_cpu else NS_STEPS:
+        factors = _newton_schulz_factor(torch.stack([x @ x.T for x in matrices]), num_steps)
+        matrices = [factor @ x for factor, x in zip(factors, matrices)]
+    return matrices
 
 
 def _newton_schulz_factor(gram: Tensor, num_steps: int) -> Tensor:
-    """Return the matrix (M, M) by which these steps multiply x (M, N), given ``x @ x.T``.
+    """Return the matrices (B, M, M) by which these steps multiply x (B, M, N), given ``x @ x.mT``.
 
     For a kernel, N is about 9 M, so this takes half the time of multiplying x in each step.
     """
     a, b, c = NS_COEFFICIENTS
-    factor = torch.addmm(gram, gram, gram, beta=b, alpha=c)
-    factor.diagonal().add_(a)
+    factor = torch.baddbmm(gram, gram, gram, beta=b, alpha=c)
+    factor.diagonal(dim1=1, dim2=2).add_(a)
     if num_steps == 1:
         return factor
-    return _newton_schulz_factor(factor @ gram @ factor, num_steps - 1) @ factor
+    return _newton_schulz_factor(factor.bmm(gram).bmm(factor), num_steps - 1).bmm(factor)

@@ -198,6 +198,7 @@ def train(
     launcher: str = "none",
     device: str | None = None,
     find_weights: FindWeights | None = None,
+    trial_step: bool = True,
 ) -> Job:
     """Train a resolved config in ``work_dir``, after the configs that it starts from.
 
@@ -211,6 +212,8 @@ def train(
         device: see :func:`registry.runtime.device.select_device`. It is not stored with the run,
             which can resume on another device.
         find_weights: ``zoo.initial_weights``, if ``train.init`` names an entry or a package.
+        trial_step: first try the config on two items, which explains its mistakes. Of many runs
+            that differ only in their data, one needs this.
 
     Returns:
         The finished job.
@@ -221,7 +224,9 @@ def train(
     """
     cfg = _resolve(cfg)
     with training_context(Path(work_dir), launcher, device) as cleanup:
-        job, messages = _start_job(cfg, Path(work_dir), resume, launcher, find_weights)
+        job, messages = _start_job(
+            cfg, Path(work_dir), resume, launcher, find_weights, trial_step=trial_step
+        )
         _train(job, messages, cleanup)
     return job
 
@@ -278,6 +283,7 @@ def _start_job(
     init_root: Path | None = None,
     command: str = "train",
     draws: bool = False,
+    trial_step: bool = True,
 ) -> tuple[Job, list[str]]:
     """Check a run and train its init configs; return it with lines for its log, still unwritten."""
     init_root = init_root or work_dir.parent
@@ -305,7 +311,7 @@ def _start_job(
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
             say(f"train.init: training {name} first, for the initial weights")
             train(init_cfg, init_dir, resume="auto", launcher=launcher, find_weights=find_weights)
-    job = Job(cfg, work_dir, resume_file, init_root, find_weights, draws)
+    job = Job(cfg, work_dir, resume_file, init_root, find_weights, draws, trial_step)
     job.progress = progress
     messages += [f"warning: {text}" for text in job.warnings]
     for note in (*job.init_notes, *describe_trained_losses(job.module)):

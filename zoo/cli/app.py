@@ -158,6 +158,10 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
                 json_file = named
             if json_file:  # progress is not part of the document
                 stack.enter_context(contextlib.redirect_stdout(sys.stderr))
+            if precision := options.pop("precision", None):
+                from registry.runtime.precision import use_precision  # lazy: this imports torch
+
+                stack.enter_context(use_precision(precision))
             result: CommandResult = run(**options)
     except BaseException if received else KeyboardInterrupt as error:  # noqa: B030
         # after a signal, a library may have wrapped the interrupt in an error of its own

@@ -21,6 +21,11 @@ DEVICE_OPTION: dict[str, Any] = {
     "metavar": "DEVICE",
     "help": "cpu, cuda, cuda:N or mps; default: cuda if it works, else cpu",
 }
+PRECISION_OPTION: dict[str, Any] = {  # zoo.cli.app applies it
+    "choices": ("auto", "float32", "int8", "bfloat16"),
+    "metavar": "NAME",
+    "help": "of frozen networks; float32 is exact; default: the fastest, int8 or bfloat16",
+}
 BOX_OPTION: dict[str, Any] = {
     "type": int,
     "nargs": 4,

@@ -25,6 +25,7 @@ from zoo.cli.output import (
     BOX_OPTION,
     DEVICE_OPTION,
     LAYER_OPTION,
+    PRECISION_OPTION,
     REF_HELP,
     CommandResult,
     UsageError,
@@ -74,6 +75,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--layer", **LAYER_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def run(relative: bool, device: str | None = None, **options: Any) -> CommandResult:

@@ -16,7 +16,14 @@ import argparse
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from zoo.cli.output import DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, notice, terminal_width
+from zoo.cli.output import (
+    DEVICE_OPTION,
+    LAUNCHER_OPTION,
+    PRECISION_OPTION,
+    CommandResult,
+    notice,
+    terminal_width,
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -46,6 +53,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def run(

@@ -21,7 +21,7 @@ import argparse
 import os
 from collections.abc import Sequence
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, notice
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, PRECISION_OPTION, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -38,6 +38,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def run(

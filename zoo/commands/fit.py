@@ -30,7 +30,14 @@ import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, format_table, notice
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    PRECISION_OPTION,
+    CommandResult,
+    format_table,
+    notice,
+)
 
 if TYPE_CHECKING:
     from zoo.fewshot.report import FitResult
@@ -84,6 +91,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def run(

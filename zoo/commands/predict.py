@@ -30,7 +30,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import DEVICE_OPTION, LAUNCHER_OPTION, REF_HELP, CommandResult, notice
+from zoo.cli.output import (
+    DEVICE_OPTION,
+    LAUNCHER_OPTION,
+    PRECISION_OPTION,
+    REF_HELP,
+    CommandResult,
+    notice,
+)
 from zoo.errors import OK, PARTIAL, AmbiguousReferenceError, UnknownEntryError
 
 
@@ -125,6 +132,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def _parse_frames(text: str) -> slice:

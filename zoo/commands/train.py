@@ -26,7 +26,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, notice
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    LAUNCHER_OPTION,
+    PRECISION_OPTION,
+    CommandResult,
+    notice,
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -56,6 +63,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def run(

@@ -13,6 +13,7 @@ from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
+from registry.runtime.precision import use_precision
 from registry.runtime.progress import log_to, write_line
 from zoo._compat import released_fit
 from zoo.fewshot import settings, warm_start
@@ -131,7 +132,7 @@ def fit(
                 )
         recipe = load_recipe(config, given)
         check_request(recipe, minutes, plan)
-        with claim_folder(out, owner="fit"):
+        with claim_folder(out, owner="fit"), use_precision(settings.choose_precision(out)):
             return _fit(recipe, data, out, labels, model, init, Request(minutes, plan, start))
 
 

@@ -17,6 +17,8 @@ from registry.config.sections import parse_section
 from registry.data.feature_cache import FeatureCache
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
+from registry.runtime.device import select_device
+from registry.runtime.precision import select_precision
 from zoo.fewshot.label_table import FrameId, normalize
 from zoo.fewshot.plan import INIT_DIR, Run, Runs
 from zoo.fewshot.recipe import Recipe
@@ -64,7 +66,7 @@ def build_feature_encoder(cfg: dict[str, Any]) -> Any:
 
 def feature_cache(plan: Runs) -> FeatureCache:
     """Return the cache through which the stages and processes of a ``fit`` share their features."""
-    cache = FeatureCache(lambda: len(plan.labels))
+    cache = FeatureCache(lambda: len(plan.labels), precision=select_precision(select_device()))
     cache.announced = True  # by the first run of a head
     return cache
 
@@ -122,17 +124,19 @@ def train_head(
             options["model.num_views"] = math.ceil(num_views / len(plan.labels)) * len(labels)
         initial = _initial_weights(run, stage)
         cfg = plan.refine(load_config(cfg, options), stage)
-        state = _train(cfg, folder / HEAD_DIR, initial, settings.finetune)
+        state = _train(cfg, folder / HEAD_DIR, initial, settings.finetune, run.fold is None)
         checkpoint.save(state, folder / HEAD_FILE)
     discard_checkpoint(folder / HEAD_DIR)
 
 
 def _train(
-    cfg: dict[str, Any], folder: Path, initial: Mapping[str, Any], finetune: bool
+    cfg: dict[str, Any], folder: Path, initial: Mapping[str, Any], finetune: bool, trial_step: bool
 ) -> dict[str, Any]:
     """Return the content of `HEAD_FILE`: the head as ``model``, and any ``backbone`` of its own."""
     if not (finetune or "backbone" in initial):
-        return {"model": train_part(cfg, folder, "encoder.heads.0", initial.get("model"))}
+        return {
+            "model": train_part(cfg, folder, "encoder.heads.0", initial.get("model"), trial_step)
+        }
     encoder = build_feature_encoder(cfg)
     load_head(encoder, 0, initial)
     encoder.load_state_dict(train_part(cfg, folder, "encoder", encoder.state_dict()))

@@ -99,6 +99,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
     choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
     landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
+    cache = feature_cache(plan)
     for run in plan.tested_runs:
         folder, frames = run.folder(stage), run.held_out.row_places
         both = EnsembleConfig(0.5 if len(weights) > 1 else 0.0, False)
@@ -109,7 +110,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
         decoders = {choice: built[choice.feature_weight > 0, choice.prior] for choice in choices}
         crops = [detected.images.get(f, image) for f, image in zip(frames, plan.images(frames))]
         for images in iter_batches(crops):
-            with use_feature_cache(feature_cache(plan)):
+            with use_feature_cache(cache):
                 members = model.members(images)
             for choice, decoder in decoders.items():
                 found = decoder.decode(_reweight(members, choice.feature_weight))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import math
 import warnings
 from collections.abc import Sequence
@@ -65,6 +66,8 @@ def _train_jobs(
         for run, part in jobs:
             write_line(f"stage {stage + 1}, {part}: {run.folder(stage)}")
             _train_part(plan, run, part, stage)
+            if part == FEATURES:  # its runner holds backbone and features in a cycle of references
+                gc.collect()
             if stage == 0 and run.fold is None:
                 assembler.save_first_model()
 
@@ -94,4 +97,5 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
             options["losses.hidden.probabilities"] = hidden
         if run.cfg["losses"].get("annotated"):
             options["losses.annotated.deviation"] = plan.recipe.cfg["self_training_deviation"]
-    train_stage_folder(plan.refine(load_config(run.cfg, options), stage), run.folder(stage))
+    cfg = plan.refine(load_config(run.cfg, options), stage)
+    train_stage_folder(cfg, run.folder(stage), trial_step=run.fold is None)

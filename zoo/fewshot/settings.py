@@ -16,6 +16,8 @@ from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.io.downloads import MissingWeightsError
 from registry.runtime import shell
+from registry.runtime.device import select_device
+from registry.runtime.precision import EXACT, PRECISION_KEY, requested_precision, select_precision
 from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
@@ -80,6 +82,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     settings["labels"] = digest_labels(store)
+    settings[PRECISION_KEY] = requested_precision()
     stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
     finished = _finished_parts(out)
     if stored is not None and has_begun(out):
@@ -115,6 +118,16 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     with atomic_write(file) as temporary:
         temporary.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
     return has_backbone
+
+
+def choose_precision(out: Path) -> str:
+    """Return the precision of the frozen backbone: that in which a folder began, if it has."""
+    file = out / SETTINGS_FILE
+    begun = None
+    if has_begun(out):
+        stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else {}
+        begun = stored.get(PRECISION_KEY, EXACT)
+    return select_precision(select_device(), begun)
 
 
 def has_begun(out: Path) -> bool:

@@ -19,10 +19,10 @@ TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
 PSEUDO_LABELS_FILE = "learned.csv"  # in a stage's folder; written when it has finished
 
 
-def train_stage_folder(cfg: dict[str, Any], folder: Path) -> None:
+def train_stage_folder(cfg: dict[str, Any], folder: Path, trial_step: bool = True) -> None:
     """Train the resolved config of a stage, or resume that, also if its project has moved."""
     update_checkpoint_paths(folder, cfg)
-    train(cfg, folder, resume="auto")
+    train(cfg, folder, resume="auto", trial_step=trial_step)
 
 
 def update_checkpoint_paths(run_dir: Path, cfg: Mapping[str, Any]) -> None:

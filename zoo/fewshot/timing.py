@@ -17,6 +17,7 @@ from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.runtime.device import select_device, synchronize
 from registry.runtime.memory_format import to_channels_last
+from registry.runtime.precision import convert_network, select_precision
 from registry.training.optimizer import build_optimizer
 from registry.training.step import (
     TrainModule,
@@ -127,7 +128,9 @@ class Timing:
             image = torch.rand(1, 3, size, size, device=device)
             with torch.no_grad():
                 features = pipeline.encoder.features(image)[0].movedim(0, -1).half().cpu()
-                seconds = time_call(lambda: pipeline.encoder.features(image))
+                backbone = pipeline.encoder.backbone
+                converted = convert_network(backbone, select_precision(device)) or backbone
+                seconds = time_call(lambda: converted(image))
             return _time_steps(cfg, pipeline, size // 2, {"features": features}), seconds
 
     @cached_property

@@ -23,6 +23,7 @@ from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
+from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 from zoo.inference.corrections import keep_corrections, read_swaps
 from zoo.inference.predictor import Predictor
@@ -65,6 +66,7 @@ class PredictionResult:
     filled: int = 0  # points that were interpolated
     summary: Path | None = None  # the table of all recordings in the folder, if there is one
     worst_region: str = ""  # that of the individual that is found least often, if it is ever absent
+    precision: str = EXACT  # the lowest in which a network has computed
 
 
 def predict(
@@ -89,7 +91,7 @@ def predict(
     Frames are streamed, so only the points stay in memory. Of a damaged video, the readable frames
     are used, with a warning. A model from ``fit`` finds and tracks its animals with its detector,
     decodes a video over time, which undoes short swaps between limbs, and says on stderr if the
-    recording needs labels.
+    recording needs labels. Longer recordings run in a lower precision; see ``zoo.use_precision``.
 
     Args:
         model: from ``zoo.load``, or a reference as it takes them.
@@ -453,6 +455,7 @@ def _write_results(
         renewed=renewed,
         earlier=earlier.digests,
     )
+    folder.record_precision(name, prediction.precision)
     for file in resume_files.values():
         file.unlink()
     is_missing = np.isnan(tracks.xy[tracks.predicted, ..., 0])
@@ -475,6 +478,7 @@ def _write_results(
         individuals=tracks.xy.shape[1],
         doubtful=len(tracks.doubtful),
         found=measure_found(tracks, is_counted),
+        precision=prediction.precision,
         worst_region=find_worst_region(tracks),
         filled=0 if tracks.filled is None else int(tracks.filled.sum()),
     )

@@ -19,15 +19,17 @@ from registry.errors import ConfigError
 from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
+from registry.runtime.precision import BFLOAT16, EXACT, select_precision
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
-from zoo.inference.chain.backend import MIN_PASSES, accelerate
+from zoo.inference.chain.backend import MIN_FRAMES, MIN_PASSES, lower_precision
 from zoo.inference.chain.cuts import CutFinder
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
+from zoo.inference.chain.resume_file import read_precision
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
@@ -53,6 +55,7 @@ class Prediction:
     ood_remarks: list[str]  # per frame that was checked: why it is out of distribution, or ""
     needs_labels: bool  # the mean score is below the model's `min_mean_score`
     is_proofread: bool = False  # the tracks follow the identities of an earlier, proofread result
+    precision: str = EXACT  # the lowest in which a network has computed
 
 
 @dataclass
@@ -180,6 +183,7 @@ class Predictor:
         look_ahead: bool = False,
         detect: bool = True,
         sample: Callable[[int], list[Frame]] | None = None,
+        precision: str = EXACT,
     ) -> Chain:
         """Return the stages that find the poses in frames.
 
@@ -191,13 +195,14 @@ class Predictor:
             detect: whether to use the model's detector, if it has one; not for crops.
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
+            precision: of the networks for which the recording is long enough.
         """
-        passes_per_frame = self.model.tta_rotations
-        is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
-        model = self._accelerated_model if is_long and not self.amp else self.model
+        amp = self.amp and precision == BFLOAT16
+        model, precision = (self.model, precision) if amp else self._convert(precision, num_frames)
         decodes = look_ahead and model.decode_over_time
         options = video_options(model) if is_video else {}
-        pose = PoseEstimator(model, self.batch_size, NUM_PEAKS if decodes else 1, self.amp, options)
+        num_peaks = NUM_PEAKS if decodes else 1
+        pose = PoseEstimator(model, self.batch_size, num_peaks, amp, options, precision)
         thresholds, num_samples = model.predict_thresholds, NUM_ZOOM_FRAMES
         interval = (
             (self.flow_interval or thresholds.flow_interval) if is_video and look_ahead else 1
@@ -243,7 +248,10 @@ class Predictor:
             write_line(
                 f"{recording.path}: the flow follows images only as a recording, with --fps."
             )
-        searches = self._make_searches(recording, is_video)
+        begun = read_precision((resume_files or {}).values())
+        device = next(self.model.parameters()).device
+        precision = BFLOAT16 if self.amp and not begun else select_precision(device, begun)
+        searches = self._make_searches(recording, is_video, precision)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
             cut_finder = CutFinder()
@@ -303,9 +311,10 @@ class Predictor:
         remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
         num_followed = sum(each.num_poses for each in followed)
         is_anchored = self._identities.labels is None and 0 < num_followed == len(proofread or ())
-        return Prediction(tracks, distance, remarks, any(needs_labels), is_anchored)
+        precision = searches[0].chain.pose.precision
+        return Prediction(tracks, distance, remarks, any(needs_labels), is_anchored, precision)
 
-    def _make_searches(self, recording: Recording, is_video: bool) -> list[_Search]:
+    def _make_searches(self, recording: Recording, is_video: bool, precision: str) -> list[_Search]:
         """Return the stages for each region; for the whole frame if there are none."""
         regions = None if recording.is_prepared else recording.regions  # a set has been cut
 
@@ -325,6 +334,7 @@ class Predictor:
             look_ahead=True,
             detect=not recording.is_prepared,
             sample=sample,
+            precision=precision,
         )
         if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(
@@ -447,8 +457,18 @@ class Predictor:
         )
 
     @cached_property
-    def _accelerated_model(self) -> Model:
-        return accelerate(self.model)
+    def _copies(self) -> dict[tuple[str, bool], tuple[Model, str]]:
+        return {}
+
+    def _convert(self, precision: str, num_frames: int | None) -> tuple[Model, str]:
+        """Return the fastest copy of the model for so many frames, and its lowest precision."""
+        is_long = num_frames is None or num_frames * self.model.tta_rotations >= MIN_PASSES
+        if not is_long and (num_frames or 0) < MIN_FRAMES:
+            return self.model, EXACT
+        key = (precision, is_long)
+        if key not in self._copies:
+            self._copies[key] = lower_precision(self.model, precision, is_long=is_long)
+        return self._copies[key]
 
     def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:
         """Return whether images have one size, and their animals move little between two."""

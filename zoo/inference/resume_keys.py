@@ -48,7 +48,9 @@ class ResumeKeys:
         former_keys = tuple(make_key(source, former_text) for source in sources if is_known)
         shape, is_top_down = chain.pose.shape, chain.detection.is_top_down
         appearance_length = chain.describes * VALUES_PER_KEYPOINT * shape[0]
-        return ResumeFile(path, key, shape, is_top_down, former_keys, appearance_length)
+        return ResumeFile(
+            path, key, shape, is_top_down, former_keys, appearance_length, chain.pose.precision
+        )
 
     def _describe(self, chain: Chain, recording: Recording, clip: int, thresholds: str) -> str:
         text = f" {chain.pose.num_peaks} peaks" if chain.pose.num_peaks > 1 else ""

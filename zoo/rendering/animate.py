@@ -27,8 +27,12 @@ from registry.contract import Outputs
 from registry.errors import ConfigError
 from registry.io.folders import check_not_input
 from registry.protocols import Renders
+from registry.runtime.device import select_device
+from registry.runtime.precision import EXACT, select_precision
 from registry.runtime.progress import track_progress, write_line
+from zoo.inference.chain.backend import lower_precision
 from zoo.models.load import best_device, load
+from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
 from zoo.rendering.canvas import Canvas, Drawing, check_layer
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
@@ -51,6 +55,7 @@ class AnimationResult:
     reference_frame: int | None = None  # to which the motion is relative; None if it is absolute
     lost_frames: int | None = None  # in which the face was not followed; None unless a portrait
     limited_frames: int | None = None  # in which a portrait's head was held back
+    precision: str = EXACT  # the lowest in which a network of the model has computed
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +130,7 @@ def animate(
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
     if reference_frame is not None and (absolute or best_frame):
         raise ValueError("--reference-frame excludes --absolute and --best-frame. Give only one.")
-    model = load(ref, device=best_device())
+    model, precision = _load_fast(ref)
     if (renders := as_renders(model)) is None or model.preprocess is None:
         raise ConfigError(
             f"{ref} does not animate images. Give a motion transfer model with an image_size."
@@ -154,7 +159,7 @@ def animate(
         _check_length(video, reference_frame or 0, is_portrait)
 
     if crops_faces:
-        finder = load(face_model or DEFAULT_FACE_MODEL, device=best_device())
+        finder, _ = _load_fast(face_model or DEFAULT_FACE_MODEL)
         faces = FacePair(finder, picture, video, box, driving_box, reference_frame)
         iter_crops = partial(_iter_crops, model, video, faces.driving_window())
         inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
@@ -204,7 +209,14 @@ def animate(
         reference_frame=start,
         lost_frames=problems.get(LOST),
         limited_frames=problems.get(LIMITED),
+        precision=precision,
     )
+
+
+def _load_fast(ref: str | Path) -> tuple[Model, str]:
+    """Return a model whose backbones run in the device's precision, and that precision."""
+    model = load(ref, device=best_device())
+    return lower_precision(model, select_precision(select_device()), is_long=False)
 
 
 def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) -> None:

@@ -17,10 +17,12 @@ from components.data.formats.result_formats import FORMATS, check_formats, write
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
+from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 from zoo.recordings.recording import recording_name
 from zoo.results.result_record import (
     DIGESTS_SUFFIX,
+    PRECISION_SUFFIX,
     RECORD_SUFFIX,
     SOURCE_SUFFIX,
     EarlierResult,
@@ -210,6 +212,14 @@ class OutputFolder:
             if earlier is not None:
                 write_source(self.reserve(name + SOURCE_SUFFIX), tracks)
         return [path for format_name, path in made if format_name in requested]
+
+    def record_precision(self, name: str, precision: str) -> None:
+        """Write ``NAME_precision.txt``; a result in float32 has no such file."""
+        if precision == EXACT:
+            self._remove_outdated(name + PRECISION_SUFFIX)
+            return
+        with atomic_write(self.reserve(name + PRECISION_SUFFIX)) as temporary:
+            temporary.write_text(f"{precision}\n", encoding="utf-8")
 
     def _possible_tables(self, name: str) -> Iterator[Path]:
         """Yield the paths that any format can give to the results of a name."""

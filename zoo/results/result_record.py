@@ -28,6 +28,7 @@ from zoo.results.tracks import Tracks, from_labels, to_labels
 RECORD_SUFFIX = "_tracks.npz"
 DIGESTS_SUFFIX = "_results.sha256"
 SOURCE_SUFFIX = "_source.txt"
+PRECISION_SUFFIX = "_precision.txt"
 
 
 def write_digests(path: Path, digests: Mapping[str, str]) -> None:

@@ -21,7 +21,13 @@ from registry.type_aliases import Array
 Weights = Mapping[str, Tensor]
 
 
-def train_part(cfg: Mapping[str, Any], folder: Path, part: str, initial: Weights | None) -> Weights:
+def train_part(
+    cfg: Mapping[str, Any],
+    folder: Path,
+    part: str,
+    initial: Weights | None,
+    trial_step: bool = True,
+) -> Weights:
     """Train or resume a config, and return the weights of one module of its model.
 
     Call :func:`discard_checkpoint` once they are saved elsewhere.
@@ -31,6 +37,7 @@ def train_part(cfg: Mapping[str, Any], folder: Path, part: str, initial: Weights
         folder: of the run.
         part: dotted name of the module.
         initial: the weights that the module starts from; None for new ones.
+        trial_step: as in ``registry.train``.
 
     Raises:
         ConfigError: the config, its data or ``initial`` is wrong.
@@ -49,7 +56,8 @@ def train_part(cfg: Mapping[str, Any], folder: Path, part: str, initial: Weights
         saved = json.loads(checkpoint.load(last)["config"])
         if config_difference(saved, cfg, whole_run=True):
             last.unlink()
-    module = train(cfg, folder, resume="auto").evaluated().get_submodule(part)
+    job = train(cfg, folder, resume="auto", trial_step=trial_step)
+    module = job.evaluated().get_submodule(part)
     return {key: value.cpu() for key, value in module.state_dict().items()}
 
 

@@ -12,6 +12,7 @@ import torch
 
 from registry.errors import ConfigError, RunError
 from registry.runtime.device import find_gpu_problem, select_device, use_device
+from registry.runtime.precision import AUTO, requested_precision, use_precision
 from registry.runtime.progress import write_line
 from registry.runtime.workers import exit_with_parent
 from registry.training.runner import Interrupted
@@ -69,7 +70,7 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
                 continue
             previous = {name: os.environ.get(name) for name in environment}
             os.environ |= environment  # read when the process starts
-            worker_args = function, share, device
+            worker_args = function, share, device, requested_precision()
             process = multiprocessing.get_context("spawn").Process(target=_worker, args=worker_args)
             process.start()
             processes.append(process)
@@ -106,7 +107,10 @@ def _restore_environment(previous: Mapping[str, str | None]) -> None:
 
 
 def _worker(
-    function: Callable[[Sequence[Any]], None], jobs: Sequence[Any], device: str | None = None
+    function: Callable[[Sequence[Any]], None],
+    jobs: Sequence[Any],
+    device: str | None = None,
+    precision: str = AUTO,
 ) -> None:
     exit_with_parent()
     if hasattr(os, "setsid"):
@@ -116,7 +120,7 @@ def _worker(
         write_line(f"leaving out a GPU, because {problem}.")
         sys.exit(UNUSABLE_GPU)
     try:
-        with use_device(device):
+        with use_device(device), use_precision(precision):
             function(jobs)
     except Interrupted as stop:
         sys.exit(128 + stop.signal)

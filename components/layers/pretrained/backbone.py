@@ -10,6 +10,7 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.overrides import TorchFunctionMode
 
 from components.layers.pretrained.transformers_backbone import TransformersBackbone, model_file
 from registry.errors import ConfigError, did_you_mean
@@ -37,6 +38,7 @@ DINOV2_NAMES = {
     r"attention\.output\.dense": "attn.proj",
     r"layer_scale(\d)\.lambda1": r"ls\1.gamma",
 }
+RANDOM_FILLS = ("kaiming_uniform_", "uniform_", "normal_", "erfinv_")
 STATE_DICT_KEYS = ("state_dict_ema", "model_ema", "state_dict", "model")  # in timm's order
 
 
@@ -95,7 +97,8 @@ def load_backbone(
     file_keys = set(state)
     options |= {"pretrained": True, "pretrained_cfg_overlay": {"state_dict": state}}
     try:
-        backbone: Any = _create_model(name, layers, options)
+        with _SkipRandomInit():
+            backbone: Any = _create_model(name, layers, options)
     except RuntimeError as error:  # a shape differs
         raise ConfigError(f"{weights}: not the weights of timm's '{name}': {error}") from error
     # timm loads features non-strictly: tensors missing from the file would stay random
@@ -275,6 +278,17 @@ def _create_model(name: str, layers: Sequence[int] | None, options: dict[str, An
             "transformers only."
         ) from error
     return _Intermediates(model, layers)
+
+
+class _SkipRandomInit(TorchFunctionMode):
+    """Leaves parameters at 0 that a file will fill; drawing them takes longer than reading it."""
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        kwargs = kwargs or {}
+        tensor = args[0] if args else kwargs.get("tensor")
+        if isinstance(tensor, nn.Parameter) and getattr(func, "__name__", "") in RANDOM_FILLS:
+            return nn.init.zeros_(tensor)
+        return func(*args, **kwargs)
 
 
 class _Intermediates(nn.Module):

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from components.layers.pretrained.backbone import describe_backbone
+from components.layers.pretrained.low_precision import convert_backbone
+from registry.runtime.precision import replace_modules
 
 
 class BackboneEncoder(nn.Module):
@@ -39,6 +41,13 @@ class BackboneEncoder(nn.Module):
     def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
         return describe_backbone(arguments["name"], arguments["weights"])
+
+    def _convert_backbone(self, precision: str, size: Sequence[int]) -> Any:
+        """Return a copy with the backbone of :func:`convert_backbone`, or None."""
+        converted = convert_backbone(self.backbone, precision, size)
+        if converted is None:
+            return None
+        return replace_modules(self, lambda module: converted if module is self.backbone else None)
 
     def train(self, mode: bool = True) -> BackboneEncoder:
         """Set the mode; a frozen backbone stays in evaluation mode."""

@@ -1,8 +1,7 @@
-"""Faster inference on a CPU: light U-Nets run in ONNX Runtime, or in torch without batch norm.
+"""Faster inference: copies of a model in a lower precision, and batches side by side in threads.
 
-These networks are narrow, so torch spends much of their time between the convolutions. Wide
-networks stay as they are: theirs goes into the arithmetic, which ``layers/conv.py`` reduces.
-Batches run side by side in threads.
+A light U-Net that stays in float32 runs in ONNX Runtime, or in torch without batch norm. It is
+narrow, so torch spends much of its time between the convolutions.
 """
 
 from __future__ import annotations
@@ -21,6 +20,7 @@ from torch.nn.utils import fuse_conv_bn_eval
 
 from components.layers.networks.light_unet import LightUNet
 from registry.runtime.onnx_runtime import import_onnxruntime
+from registry.runtime.precision import EXACT, convert_network, replace_modules, with_forward
 from registry.runtime.progress import write_line
 from zoo.inference.chain.onnx_graph import to_onnx
 
@@ -29,9 +29,34 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 Forward = Callable[[Tensor], tuple[Tensor, Tensor]]
 
-MIN_PASSES = 1500  # through a network; fewer do not repay the start of the faster copy
+# Shorter recordings do not repay the conversion.
+MIN_FRAMES = 12
+MIN_PASSES = 1500  # through a light U-Net
 MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
+
+
+def lower_precision(model: Module, precision: str, *, is_long: bool) -> tuple[Module, str]:
+    """Return a copy of a model for inference, and the lowest precision of its networks.
+
+    Args:
+        model: in evaluation mode. It is not changed, and the copy shares its tensors.
+        precision: from :func:`registry.runtime.precision.select_precision`.
+        is_long: whether the work has `MIN_PASSES`. If not, its light U-Nets stay as they are.
+    """
+    # A detector sees one frame at a time, which is too little work for a light U-Net in int8.
+    detector = getattr(model, "instance_detector", None)
+    in_detector = set(detector.modules()) if isinstance(detector, nn.Module) else set()
+
+    def convert(module: nn.Module) -> nn.Module | None:
+        is_light = any(isinstance(child, LightUNet) for child in module.children())
+        if is_light and (not is_long or module in in_detector):
+            return None
+        return convert_network(module, precision)
+
+    converted = replace_modules(model, convert)
+    reached = EXACT if converted is model else precision
+    return accelerate(converted) if is_long else converted, reached
 
 
 def accelerate(model: Module) -> Module:
@@ -54,18 +79,12 @@ def accelerate(model: Module) -> Module:
             write_line(f"ONNX Runtime failed, so torch is used, which is slower: {reason}")
             return folded
 
-    def swap(module: Any) -> Any:
-        if module is None or not any(map(_is_supported, module.modules())):
+    def convert(module: nn.Module) -> nn.Module | None:
+        if "forward" in vars(module):  # it is converted already
             return module
-        clone = copy.copy(module)
-        if isinstance(module, LightUNet):  # it keeps its layers, and so its state dict
-            vars(clone)["forward"] = fast_forward(module)
-        else:
-            clone._modules = {name: swap(child) for name, child in module._modules.items()}
-        return clone
+        return with_forward(module, fast_forward(module)) if _is_supported(module) else None
 
-    accelerated: Module = swap(model)
-    return accelerated
+    return replace_modules(model, convert)
 
 
 def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:

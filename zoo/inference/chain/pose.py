@@ -15,6 +15,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.resize import to_normalized, to_pixels
 from components.ops.flips import flip_order
 from registry.contract import Landmarks
+from registry.runtime.precision import EXACT
 from zoo.inference.chain.temporal_decoding import find_peaks
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
@@ -37,6 +38,7 @@ class PoseEstimator:
         num_peaks: P, the candidates for each keypoint: 1, or ``NUM_PEAKS`` to decode over time.
         amp: whether to autocast to bfloat16.
         options: keyword arguments of the model's ``predict``; see :func:`video_options`.
+        precision: the lowest in which the model computes.
     """
 
     model: Model
@@ -44,6 +46,7 @@ class PoseEstimator:
     num_peaks: int = 1
     amp: bool = False
     options: dict[str, Any] = field(default_factory=dict)
+    precision: str = EXACT
 
     @property
     def shape(self) -> tuple[int, int, int]:

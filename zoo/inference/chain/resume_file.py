@@ -4,6 +4,7 @@ It holds the SHA-256 of a key, then rows of little-endian float32. Without a det
 peaks of one frame. With one, a row is an instance: 1 if it is the last of its frame, its score, its
 side, its peaks and perhaps its appearance; a frame without instances has a row of NaN. Earlier
 releases wrote the same, without appearance. With regions, each region of a frame counts as a frame.
+If the networks compute in less than float32, the name of that precision precedes the digest.
 """
 
 from __future__ import annotations
@@ -18,11 +19,23 @@ from pathlib import Path
 import numpy as np
 
 from registry.io.atomic import atomic_write, translate_disk_errors
+from registry.runtime.precision import EXACT, LOWER_PRECISIONS
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
 ENDS_FRAME, SCORE, SIDE, PEAKS = 0, 1, 2, 3  # the columns of a row with a detector
 CHUNK_ROWS = 4096
+TAG_BYTES = 16
+TAGS = {name: name.encode().ljust(TAG_BYTES) for name in LOWER_PRECISIONS}
+
+
+def read_precision(paths: Iterable[Path]) -> str | None:
+    """Return the precision in which the first of these files that exists was begun, or None."""
+    for path in filter(Path.is_file, paths):
+        with path.open("rb") as file:
+            if start := file.read(TAG_BYTES):
+                return next((name for name, tag in TAGS.items() if tag == start), EXACT)
+    return None
 
 
 @dataclass(frozen=True)
@@ -36,6 +49,7 @@ class ResumeFile:
         is_top_down: whether a detector finds the instances.
         former_keys: those that earlier releases gave the same rows.
         appearance_length: D, the values that describe an instance's appearance; 0 for none.
+        precision: that of the networks.
     """
 
     path: Path
@@ -44,6 +58,7 @@ class ResumeFile:
     is_top_down: bool
     former_keys: tuple[str, ...] = ()
     appearance_length: int = 0
+    precision: str = EXACT
 
     def collect(self, iter_estimates: Callable[[int], Iterable[Estimates]]) -> Estimates:
         """Return the estimates of the whole clip, appending new ones to the file as they come.
@@ -81,7 +96,8 @@ class ResumeFile:
     def _header(self, key: str) -> bytes:
         length = self.appearance_length
         text = f"{key} {length} of appearance" if length else key
-        return hashlib.sha256(text.encode("utf-8", "replace")).digest()
+        digest = hashlib.sha256(text.encode("utf-8", "replace")).digest()
+        return TAGS.get(self.precision, b"") + digest
 
     def _add_appearance(self) -> None:
         """Convert a file whose rows lack the appearance; it stays unknown in them."""
