@@ -7,7 +7,7 @@ from torch import Tensor, nn
 
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import axis
-from components.ops.local_mean import mean_around_peak
+from components.ops.local_mean import find_peak, mean_around_peak
 from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
 from registry.roles import BOTTLENECKS
@@ -39,7 +39,7 @@ class Median(nn.Module):
 
     def forward(self, maps: Tensor) -> Landmarks:
         prob = spatial_softmax(maps, 1.0)
-        xy, _ = mean_around_peak(prob, prob.flatten(2).argmax(dim=-1), PEAK_RADIUS)
+        xy, _ = mean_around_peak(prob, find_peak(prob.detach()), PEAK_RADIUS)
         ys, xs = (axis(size, like=prob) for size in prob.shape[-2:])
         for _ in range(self.iterations):
             dx, dy = (xs - xy[..., :1])[..., None, :], (ys - xy[..., 1:])[..., None]

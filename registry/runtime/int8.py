@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 MAX_ACTIVATION = 255
 NUM_STEPS = 254  # of a range; the last value is spare, since its zero point is rounded
-ROUNDING_OFFSET = 0.5
+INTEGER_OFFSET = 1.5 * 2**23  # added to a float32, it rounds that into the lowest bits
 MAX_WEIGHT = 127
 MIN_SCALE = 1e-12  # of a range that is empty
 POINTWISE = ((1, 1), (0, 0), (1, 1), 1)  # stride, padding, dilation and groups
@@ -39,9 +39,17 @@ def quantize_weight(weight: Tensor) -> tuple[Tensor, Tensor]:
     return steps.round_().to(torch.int8).contiguous(), scale
 
 
-def to_uint8(steps: Tensor) -> Tensor:
-    """Round down floats in [0, 256); the way through int16 is three times as fast."""
-    return steps.short().byte()
+def to_uint8(x: Tensor, gain: Tensor | float, zero_point: Tensor | int = 0) -> Tensor:
+    """Round ``gain * x + zero_point``, which must lie in [0, 255]; x is in float32.
+
+    torch's own cast from floats takes five times as long, and rounds down.
+    """
+    offset = zero_point + INTEGER_OFFSET
+    if isinstance(gain, Tensor):
+        shifted = x.mul(gain).add_(offset)
+    else:
+        shifted = x.new_tensor(offset).add(x, alpha=gain)
+    return shifted.view(torch.int32).byte()
 
 
 class Int8Conv:
@@ -85,8 +93,7 @@ class Int8Conv:
         step = max((max(high, 0) - min(low, 0)) / NUM_STEPS, MIN_SCALE)
         # Zero must stay exact, since most outputs of an activation function lie there.
         zero_point = round(-low / step) if low < 0 else 0
-        steps = x.mul(1 / step).add_(zero_point + ROUNDING_OFFSET)
-        return self(to_uint8(steps), step, zero_point)
+        return self(to_uint8(x, 1 / step, zero_point), step, zero_point)
 
 
 class Int8Linear:
@@ -117,8 +124,8 @@ class Int8Linear:
         high = tokens.amax(dim=-1, keepdim=True).clamp_min_(MIN_SCALE)
         gain = NUM_STEPS / (high - low)
         zero_point = (low * gain).neg_().round_()
-        steps = tokens.mul(gain).add_(zero_point + ROUNDING_OFFSET)
-        products = self.conv(to_uint8(steps).movedim(-1, 1)).movedim(1, -1)
+        steps = to_uint8(tokens, gain, zero_point)
+        products = self.conv(steps.movedim(-1, 1)).movedim(1, -1)
         products.addcmul_(zero_point, self.conv.weight_sums, value=-1).div_(gain)
         return products if self.bias is None else products.add_(self.bias)
 

@@ -24,7 +24,7 @@ AUTO = "auto"
 EXACT = "float32"
 INT8 = "int8"
 BFLOAT16 = "bfloat16"
-LOWER_PRECISIONS = (INT8, BFLOAT16)  # the faster one first
+LOWER_PRECISIONS = (INT8, BFLOAT16)
 PRECISION_KEY = "precision"  # in checkpoints and records; without it, they are exact
 
 _requested: ContextVar[str] = ContextVar("precision", default=AUTO)
@@ -63,7 +63,12 @@ def requested_precision() -> str:
 
 
 def select_precision(device: torch.device, begun: str | None = None) -> str:
-    """Return the precision for some work on a device.
+    """Return the precision of a backbone, which is the first of :func:`list_precisions`."""
+    return list_precisions(device, begun)[0]
+
+
+def list_precisions(device: torch.device, begun: str | None = None) -> tuple[str, ...]:
+    """Return the precisions that some work on a device may use, the best one first.
 
     Args:
         device: on which the networks run.
@@ -72,13 +77,16 @@ def select_precision(device: torch.device, begun: str | None = None) -> str:
     requested = _requested.get()
     name = begun or requested
     if name == AUTO:
-        return next((each for each in LOWER_PRECISIONS if _supports(device, each)), EXACT)
+        # AMX multiplies so fast that quantizing would take longer than it saves.
+        has_amx = torch.cpu._is_amx_tile_supported()
+        order = (BFLOAT16, INT8, EXACT) if has_amx else (INT8, BFLOAT16, EXACT)
+        return tuple(each for each in order if _supports(device, each))
     if not _supports(device, name):
         write_line(f"this device cannot compute in {name}, so frozen networks run in {EXACT}.")
-        return EXACT
+        return (EXACT,)
     if requested not in (AUTO, name):
         write_line(f"this work began in {name} and ends in it. For {requested}, use a new folder.")
-    return name
+    return (name,)
 
 
 def _supports(device: torch.device, name: str) -> bool:

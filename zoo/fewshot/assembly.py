@@ -45,6 +45,8 @@ class EnsembleConfig:
         prior: whether it has the recipe's pose prior.
         final: False for a model that only makes pseudo-labels. It saves the time of mirrored
             images, and keeps its points on peaks, where the median may lie between two.
+        pixel_bottleneck: whether the mean of both networks keeps the bottleneck of that on the
+            pixels, instead of the recipe's. That one lines up two views of the same paw.
     """
 
     feature_weight: float
@@ -52,6 +54,7 @@ class EnsembleConfig:
     final: bool = True
     calibration: Sequence[float] = UNCALIBRATED
     min_mean_score: float = 0.0
+    pixel_bottleneck: bool = False
 
 
 class Assembler:
@@ -146,7 +149,7 @@ class Assembler:
         model = {"type": recipe.model["type"], PIXELS: recipe.model[PIXELS]}
         model |= {key: pixels[key] for key in ("bottleneck", "tta_rotations") if key in pixels}
         model |= {"calibration": list(choice.calibration), "min_mean_score": choice.min_mean_score}
-        if choice.feature_weight and choice.final:
+        if choice.feature_weight and choice.final and not choice.pixel_bottleneck:
             model["bottleneck"] = recipe.model["bottleneck"]
         if choice.feature_weight and num_heads and head_cfg is not None:
             model[FEATURES] = {**recipe.model[FEATURES], "num_heads": num_heads}

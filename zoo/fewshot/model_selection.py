@@ -26,6 +26,7 @@ from zoo.fewshot.plan import Runs
 from zoo.fewshot.recipe import FEATURES
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
+BOTTLENECK_PENALTY = 1.08  # on the error with another than the recipe's, which is usually better
 # A few frames cannot tell similar mixes apart, and the short fold runs understate the network on
 # the pixels. Two networks usually err less together, so near ties go to an even mix.
 MIX_TOLERANCE = 1.05
@@ -91,23 +92,17 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     A frame is cut as in ``detected``, if it is there, so that the errors are those of the whole
     chain.
     """
-    plan, recipe = assembler.plan, assembler.plan.recipe
-    given = recipe.model.get("feature_weight")
-    weights = recipe.cfg["feature_weights"] if given is None else [given]
-    weights = dict.fromkeys((0.0, *weights) if plan.head_cfg else (0.0,))
-    has_prior = bool(recipe.model.get("prior"))
-    priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
-    choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
+    plan = assembler.plan
+    choices = list_choices(plan)
     landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
     cache = feature_cache(plan)
     for run in plan.tested_runs:
         folder, frames = run.folder(stage), run.held_out.row_places
-        both = EnsembleConfig(0.5 if len(weights) > 1 else 0.0, False)
+        both = EnsembleConfig(0.5 if any(each.feature_weight for each in choices) else 0.0, False)
         model = assembler.assemble(run, both, folder, [folder])
-        # models that differ only in a positive weight decode alike
-        kinds = {(each.feature_weight > 0, each.prior): each for each in choices}
-        built = {kind: assembler.assemble(run, each, folder, []) for kind, each in kinds.items()}
-        decoders = {choice: built[choice.feature_weight > 0, choice.prior] for choice in choices}
+        kinds = dict.fromkeys(map(_decoder_of, choices))
+        built = {kind: assembler.assemble(run, kind, folder, []) for kind in kinds}
+        decoders = {choice: built[_decoder_of(choice)] for choice in choices}
         crops = [detected.images.get(f, image) for f, image in zip(frames, plan.images(frames))]
         for images in iter_batches(crops):
             with use_feature_cache(cache):
@@ -127,6 +122,26 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     return Validation(stage, by_choice[small], None if large is None else by_choice[large])
 
 
+def list_choices(plan: Runs) -> list[EnsembleConfig]:
+    """Return the ways of combining the networks that the recipe leaves open."""
+    recipe = plan.recipe
+    given = recipe.model.get("feature_weight")
+    weights = recipe.cfg["feature_weights"] if given is None else [given]
+    weights = dict.fromkeys((0.0, *weights) if plan.head_cfg else (0.0,))
+    has_prior = bool(recipe.model.get("prior"))
+    priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
+    choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
+    if "bottleneck" in recipe.chosen or "model.bottleneck" in recipe.derived:
+        return choices
+    mixes = [each for each in choices if each.feature_weight]
+    return choices + [replace(each, pixel_bottleneck=True) for each in mixes]
+
+
+def _decoder_of(choice: EnsembleConfig) -> EnsembleConfig:
+    """Return one choice for all that differ only in a positive weight, and so decode alike."""
+    return replace(choice, feature_weight=float(choice.feature_weight > 0))
+
+
 def select(
     errors: Mapping[EnsembleConfig, float], tolerance: float
 ) -> tuple[EnsembleConfig, EnsembleConfig | None]:
@@ -135,6 +150,7 @@ def select(
     Of those with it whose error is at most ``tolerance`` times the least, the most even mix wins.
     """
     costs = {each: error * (PRIOR_BONUS if each.prior else 1) for each, error in errors.items()}
+    costs |= {each: BOTTLENECK_PENALTY * costs[each] for each in costs if each.pixel_bottleneck}
     ranked = sorted(costs, key=costs.__getitem__)
     mixes = [each for each in ranked if each.feature_weight]
     close = [each for each in mixes if not costs[each] > tolerance * costs[mixes[0]]]

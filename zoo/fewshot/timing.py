@@ -38,7 +38,7 @@ WORKER_SECONDS, PIXEL_RUN_SECONDS, HEAD_RUN_SECONDS = 8.0, 1.0, 2.5
 # Costs relative to training the network on the pixels on one image: making a view, decoding a
 # frame with one model, and a step of the detector.
 VIEW_COST, DECODING_COST, DETECTOR_STEP_COST = 1.0, 1.5, 7.0
-NUM_CANDIDATES = 10  # models that validation compares
+NUM_CANDIDATES = 18  # models that validation compares
 
 
 @dataclass(frozen=True)

@@ -64,9 +64,13 @@ def find_turn(chain: Chain, found: Estimates, sample: Callable[[int], list[Frame
     for quarters in TURNS:
         turned = [Frame(np.ascontiguousarray(np.rot90(each.image, quarters))) for each in frames]
         for zoom in zooms or {1.0}:
-            step = Chain(detection, chain.pose, zoom=zoom).step(turned)
-            poses = Estimates.concatenate(step.estimates)
-            count = int(is_upright(poses, names, MAX_TURNED_TILT).sum())
+            trial = Chain(detection, chain.pose, zoom=zoom)
+            count = 0
+            for half in filter(None, (turned[0::2], turned[1::2])):
+                poses = Estimates.concatenate(trial.step(half).estimates)
+                count += int(is_upright(poses, names, MAX_TURNED_TILT).sum())
+                if not count:  # this spares most upright videos half of the passes
+                    break
             counts[quarters] = max(counts[quarters], count)
     best = max(counts, key=counts.__getitem__)
     return TURNS[best] if 2 * counts[best] >= len(frames) and counts[best] > counts[-best] else None

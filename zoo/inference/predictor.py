@@ -19,7 +19,7 @@ from registry.errors import ConfigError
 from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
-from registry.runtime.precision import BFLOAT16, EXACT, select_precision
+from registry.runtime.precision import BFLOAT16, EXACT, list_precisions
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from zoo.inference.chain.backend import MIN_FRAMES, MIN_PASSES, lower_precision
@@ -183,7 +183,7 @@ class Predictor:
         look_ahead: bool = False,
         detect: bool = True,
         sample: Callable[[int], list[Frame]] | None = None,
-        precision: str = EXACT,
+        precisions: tuple[str, ...] = (EXACT,),
     ) -> Chain:
         """Return the stages that find the poses in frames.
 
@@ -195,10 +195,10 @@ class Predictor:
             detect: whether to use the model's detector, if it has one; not for crops.
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
-            precision: of the networks for which the recording is long enough.
+            precisions: those that its networks may use, if the recording is long enough.
         """
-        amp = self.amp and precision == BFLOAT16
-        model, precision = (self.model, precision) if amp else self._convert(precision, num_frames)
+        amp = self.amp and precisions == (BFLOAT16,)
+        model, precision = (self.model, BFLOAT16) if amp else self._convert(precisions, num_frames)
         decodes = look_ahead and model.decode_over_time
         options = video_options(model) if is_video else {}
         num_peaks = NUM_PEAKS if decodes else 1
@@ -250,8 +250,8 @@ class Predictor:
             )
         begun = read_precision((resume_files or {}).values())
         device = next(self.model.parameters()).device
-        precision = BFLOAT16 if self.amp and not begun else select_precision(device, begun)
-        searches = self._make_searches(recording, is_video, precision)
+        precisions = (BFLOAT16,) if self.amp and not begun else list_precisions(device, begun)
+        searches = self._make_searches(recording, is_video, precisions)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
             cut_finder = CutFinder()
@@ -314,7 +314,9 @@ class Predictor:
         precision = searches[0].chain.pose.precision
         return Prediction(tracks, distance, remarks, any(needs_labels), is_anchored, precision)
 
-    def _make_searches(self, recording: Recording, is_video: bool, precision: str) -> list[_Search]:
+    def _make_searches(
+        self, recording: Recording, is_video: bool, precisions: tuple[str, ...]
+    ) -> list[_Search]:
         """Return the stages for each region; for the whole frame if there are none."""
         regions = None if recording.is_prepared else recording.regions  # a set has been cut
 
@@ -334,7 +336,7 @@ class Predictor:
             look_ahead=True,
             detect=not recording.is_prepared,
             sample=sample,
-            precision=precision,
+            precisions=precisions,
         )
         if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(
@@ -457,17 +459,17 @@ class Predictor:
         )
 
     @cached_property
-    def _copies(self) -> dict[tuple[str, bool], tuple[Model, str]]:
+    def _copies(self) -> dict[tuple[tuple[str, ...], bool], tuple[Model, str]]:
         return {}
 
-    def _convert(self, precision: str, num_frames: int | None) -> tuple[Model, str]:
+    def _convert(self, precisions: tuple[str, ...], num_frames: int | None) -> tuple[Model, str]:
         """Return the fastest copy of the model for so many frames, and its lowest precision."""
         is_long = num_frames is None or num_frames * self.model.tta_rotations >= MIN_PASSES
         if not is_long and (num_frames or 0) < MIN_FRAMES:
             return self.model, EXACT
-        key = (precision, is_long)
+        key = (precisions, is_long)
         if key not in self._copies:
-            self._copies[key] = lower_precision(self.model, precision, is_long=is_long)
+            self._copies[key] = lower_precision(self.model, precisions, is_long=is_long)
         return self._copies[key]
 
     def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:

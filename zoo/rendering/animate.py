@@ -28,7 +28,7 @@ from registry.errors import ConfigError
 from registry.io.folders import check_not_input
 from registry.protocols import Renders
 from registry.runtime.device import select_device
-from registry.runtime.precision import EXACT, select_precision
+from registry.runtime.precision import EXACT, list_precisions
 from registry.runtime.progress import track_progress, write_line
 from zoo.inference.chain.backend import lower_precision
 from zoo.models.load import best_device, load
@@ -216,7 +216,7 @@ def animate(
 def _load_fast(ref: str | Path) -> tuple[Model, str]:
     """Return a model whose backbones run in the device's precision, and that precision."""
     model = load(ref, device=best_device())
-    return lower_precision(model, select_precision(select_device()), is_long=False)
+    return lower_precision(model, list_precisions(select_device()), is_long=False)
 
 
 def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) -> None:

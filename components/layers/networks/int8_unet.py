@@ -12,7 +12,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.utils import fuse_conv_bn_eval
 
-from registry.runtime.int8 import MAX_ACTIVATION, ROUNDING_OFFSET, Int8Conv, to_uint8
+from registry.runtime.int8 import MAX_ACTIVATION, Int8Conv, to_uint8
 
 HEADROOM = 18.0  # standard deviations above a channel's mean that its range covers
 MIN_RANGE = 1e-6
@@ -59,8 +59,8 @@ class Int8UNet:
                 maps = conv(maps)
             return maps
 
-        pixels = images.mul(MAX_ACTIVATION).add_(ROUNDING_OFFSET).clamp_(0, MAX_ACTIVATION)
-        x = self.first(to_uint8(pixels), zero_point=MID_GRAY)
+        pixels = to_uint8(images.float().clamp(0, 1), MAX_ACTIVATION)
+        x = self.first(pixels, zero_point=MID_GRAY)
         skips = []
         for down in self.down:
             skips.append(x)

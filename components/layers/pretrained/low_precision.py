@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
 from components.ops.image.probe_image import make_probe_image, relative_error
 from registry.runtime.int8 import Int8Conv, Int8Linear
@@ -14,7 +16,7 @@ from registry.runtime.progress import write_line
 
 MIN_INPUTS = 256  # summed for one output; with fewer, quantizing takes the time that it saves
 MIN_CONV_CHANNELS = 32  # keeps the layer on the pixels exact
-MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.06
+MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.08
 
 
 @torch.no_grad()
@@ -32,7 +34,8 @@ def convert_backbone(backbone: nn.Module, precision: str, size: Sequence[int]) -
     if not any(map(_is_wide, backbone.modules())):
         return None
     if precision == BFLOAT16:
-        return with_forward(backbone, lambda images: _run_in_bfloat16(backbone, images))
+        cast = replace_modules(backbone, _cast_layer)
+        return with_forward(backbone, lambda images: _run_in_bfloat16(cast, images))
     quantized = replace_modules(backbone, _quantize_layer)
     image = 4 * make_probe_image(size) - 2  # the range of normalised images
     error = max(map(relative_error, quantized(image), backbone(image)))
@@ -53,6 +56,13 @@ def _is_wide(layer: nn.Module) -> bool:
         and layer.in_channels >= MIN_CONV_CHANNELS
         and layer.weight[0].numel() >= MIN_INPUTS
     )
+
+
+def _cast_layer(layer: nn.Module) -> nn.Module | None:
+    """Cast a weight once; autocast would do so in every call, which only a GPU does quickly."""
+    if type(layer) is not nn.Linear or not layer.weight.is_cpu:
+        return None
+    return with_forward(layer, partial(F.linear, weight=layer.weight.bfloat16(), bias=layer.bias))
 
 
 def _quantize_layer(layer: nn.Module) -> nn.Module | None:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import copy
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from importlib.util import find_spec
 from itertools import chain, islice
 from typing import Any, TypeVar
@@ -36,27 +37,31 @@ MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot f
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
 
 
-def lower_precision(model: Module, precision: str, *, is_long: bool) -> tuple[Module, str]:
+def lower_precision(
+    model: Module, precisions: Sequence[str], *, is_long: bool
+) -> tuple[Module, str]:
     """Return a copy of a model for inference, and the lowest precision of its networks.
 
     Args:
         model: in evaluation mode. It is not changed, and the copy shares its tensors.
-        precision: from :func:`registry.runtime.precision.select_precision`.
+        precisions: from ``list_precisions``; the first that suits any of its networks is taken.
         is_long: whether the work has `MIN_PASSES`. If not, its light U-Nets stay as they are.
     """
     # A detector sees one frame at a time, which is too little work for a light U-Net in int8.
     detector = getattr(model, "instance_detector", None)
     in_detector = set(detector.modules()) if isinstance(detector, nn.Module) else set()
 
-    def convert(module: nn.Module) -> nn.Module | None:
+    def convert(precision: str, module: nn.Module) -> nn.Module | None:
         is_light = any(isinstance(child, LightUNet) for child in module.children())
         if is_light and (not is_long or module in in_detector):
             return None
         return convert_network(module, precision)
 
-    converted = replace_modules(model, convert)
-    reached = EXACT if converted is model else precision
-    return accelerate(converted) if is_long else converted, reached
+    for precision in (*precisions, EXACT):
+        converted = replace_modules(model, partial(convert, precision))
+        if converted is not model:
+            break
+    return accelerate(converted) if is_long else converted, precision
 
 
 def accelerate(model: Module) -> Module:
