@@ -35,6 +35,7 @@ from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 
+CHECKSUM_BYTES = 4
 MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
 
 _active: ContextVar[FeatureCache | None] = ContextVar("feature_cache", default=None)
@@ -172,9 +173,9 @@ def _compute(network: Callable[[Tensor], Tensor], images: Tensor) -> Iterator[Te
         yield features.clamp(-limit, limit).half().contiguous()
 
 
-def _checksum(file: Path, content: bytes) -> bytes:
+def _checksum(file: Path, content: bytes | memoryview) -> bytes:
     """Return the CRC-32 of an entry's name and array, as four bytes."""
-    return zlib.crc32(content, zlib.crc32(file.name.encode())).to_bytes(4, "little")
+    return zlib.crc32(content, zlib.crc32(file.name.encode())).to_bytes(CHECKSUM_BYTES, "little")
 
 
 def _read(file: Path) -> Tensor | None:
@@ -183,7 +184,7 @@ def _read(file: Path) -> Tensor | None:
         stored = file.read_bytes()
     except OSError:
         return None
-    content, checksum = stored[:-4], stored[-4:]
-    if not content or checksum != _checksum(file, content):
+    content = memoryview(stored)[:-CHECKSUM_BYTES]
+    if not content or stored[-CHECKSUM_BYTES:] != _checksum(file, content):
         return None
-    return torch.from_numpy(np.load(io.BytesIO(content)))
+    return torch.from_numpy(np.load(io.BytesIO(stored)))

@@ -19,6 +19,7 @@ from registry.errors import ConfigError
 from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
+from registry.runtime.allocator import release_freed_memory
 from registry.runtime.precision import BFLOAT16, EXACT, list_precisions
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
@@ -263,6 +264,7 @@ class Predictor:
                 everywhere = file.collect(iter_estimates)
             else:
                 everywhere = Estimates.concatenate(iter_estimates(0))
+            release_freed_memory()  # of the threads, whose heaps the later stages cannot use
             length = len(everywhere.counts) // len(searches)
             predicted = recording.predicted_frames(length)
             cuts = cut_finder.cuts

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 import numpy as np
-from scipy.ndimage import median_filter
 
 from registry.instances import PossibleIdSwitch
 from registry.type_aliases import Array
@@ -76,6 +75,8 @@ def _measure_length(points: Array, sizes: Array | None) -> float:
 def _find_jumps(points: Array, rows: Array, length: float, max_outlier: int) -> list[int]:
     """Return the indices of those sightings (S, K, 2) that are too far from the one before."""
     least, of_centre = _measure_moves(points[:-1], points[1:], length)
+    from scipy.ndimage import median_filter  # slow to import, and seldom needed
+
     speeds = median_filter(of_centre / np.diff(rows), NUM_SPEED_STEPS, mode="constant")
     reach = length + MAX_SPEED_FACTOR * speeds * np.diff(rows)
     jumps = (np.flatnonzero(least > reach) + 1).tolist()
