@@ -7,6 +7,7 @@ converted in milliseconds and without calibration images, so nothing is stored o
 from __future__ import annotations
 
 from functools import cache
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -64,28 +65,43 @@ class Int8Conv:
     def __init__(
         self, weight: Tensor, bias: Tensor | None, like: nn.Conv2d | None = None, relu: bool = False
     ) -> None:
-        weight, self.scale = quantize_weight(weight)
+        self.weight, self.scale = quantize_weight(weight)
         self.geometry = POINTWISE if like is None else (like.stride, like.padding, like.dilation, 1)
-        self.packed = torch.ops.onednn.qconv_prepack(weight, self.scale, 1.0, 0, *self.geometry)
+        self.packed: tuple[Any, Tensor | None] = (None, None)
         self.zero_points = torch.zeros_like(self.scale, dtype=torch.long)
-        self.weight_sums = weight.flatten(1).sum(dim=1, dtype=torch.float32) * self.scale
+        self.weight_sums = self.weight.flatten(1).sum(dim=1, dtype=torch.float32) * self.scale
         self.bias = torch.zeros_like(self.scale) if bias is None else bias.detach()
         self.output = (None, "relu") if relu else (torch.float32, "none")
 
     def __call__(self, x: Tensor, step: float = 1.0, zero_point: int = 0) -> Tensor:
         """Convolve the maps ``step * (x - zero_point)``, (B, C, H, W) -> (B, D, h, w)."""
         bias = self.bias
-        # The kernel would pack the weights anew for a zero point, which only padding needs.
+        # The kernels are slower with a zero point, which only padding needs.
         if zero_point and self.geometry == POINTWISE:
             bias = bias.sub(self.weight_sums, alpha=step * zero_point)
             zero_point = 0
         maps: Tensor = torch.ops.onednn.qconv2d_pointwise.default(
             *(x.contiguous(memory_format=torch.channels_last), step, zero_point),
-            *(self.packed, self.scale, self.zero_points, bias),
+            *(self._pack(x.shape, zero_point), self.scale, self.zero_points, bias),
             *self.geometry,
             *(1.0, 0, *self.output, [], ""),
         )
         return maps
+
+    def _pack(self, shape: torch.Size, zero_point: int) -> Tensor:
+        """Return the weight in the layout of the kernel that oneDNN chooses for such an input.
+
+        In any other layout, each call would reorder it, which can take 50 times as long as the
+        convolution. Only the last layout is kept, since the shape of the input seldom changes.
+        """
+        key = (shape, zero_point != 0)
+        last_key, packed = self.packed
+        if packed is None or key != last_key:
+            packed = torch.ops.onednn.qconv_prepack(
+                self.weight, self.scale, 1.0, zero_point, *self.geometry, shape
+            )
+            self.packed = (key, packed)
+        return packed
 
     def of_floats(self, x: Tensor) -> Tensor:
         """Convolve maps in float32, which are quantized by their common range."""
