@@ -156,6 +156,14 @@ def test_a_near_tie_goes_to_the_even_mix_of_both_networks():
     assert (weight(1.05, 3, 2.5, 2.2, 2), weight(1.05, 3)) == (1, None)
 
 
+def test_the_bottleneck_of_the_pixels_is_kept_only_for_a_clear_gain():
+    usual = EnsembleConfig(0.5, prior=False)
+    other = replace(usual, pixel_bottleneck=True)
+    errors = {EnsembleConfig(0.0, prior=False): 3.0, usual: 2.0}
+    assert select({**errors, other: 1.95}, 1.05)[1] == usual
+    assert select({**errors, other: 1.6}, 1.05)[1] == other
+
+
 def test_labels_help_as_far_as_training_frames_are_found_better():
     overfit, underfit = StageScores(1, 5, 4.0, 9, 0.0), StageScores(1, 5, 4.0, 9, 4.2)
     assert share_with_twice_the_labels(overfit) == pytest.approx(0.707, abs=1e-3)

@@ -1,7 +1,7 @@
 """Train DeepLabCut 3 with its default schedule on a task of ``labelled_task.py``, and score it.
 
-Run it in an environment of its own, with ``pip install deeplabcut``. ``docs/results/few-labels.md``
-lists what differs from its defaults.
+Run it in an environment of its own, with ``pip install deeplabcut``. ``adapt_settings`` has all
+that differs from its defaults.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Train sleap-nn on a task of ``labelled_task.py``, and score it after every ten epochs.
 
 Run it in an environment of its own, with ``pip install sleap-nn torch torchvision``. It ends when
-sleap-nn stops early, or before it would exceed ``--minutes``. ``docs/results/few-labels.md`` lists
-what differs from the config that sleap-nn proposes.
+sleap-nn stops early, or before it would exceed ``--minutes``. ``make_config`` has all that differs
+from the config that sleap-nn proposes.
 """
 
 from __future__ import annotations

@@ -1,0 +1,121 @@
+"""Which precision some work gets, and that a run and its cache keep theirs."""
+
+import json
+
+import pytest
+import torch
+
+from registry.build import build
+from registry.config.loader import load_config
+from registry.data.feature_cache import FeatureCache, use_feature_cache
+from registry.io import checkpoint
+from registry.runtime import precision
+from registry.runtime.int8 import has_int8_kernels
+from registry.runtime.precision import convert_network, select_precision, use_precision
+from registry.training.runner import train
+from tests.support.tiny import discovery
+from zoo.fewshot import settings
+
+needs_kernels = pytest.mark.skipif(not has_int8_kernels(), reason="this CPU has no int8 kernels")
+
+CPU = torch.device("cpu")
+WIDE_BACKBONE = dict(discovery.BACKBONE, name="torchvision:resnet18", layers=(1,), input_size=32)
+
+
+def pretend(monkeypatch, int8=False, bfloat16=False, amx=False):
+    monkeypatch.setattr(precision, "has_int8_kernels", lambda: int8)
+    monkeypatch.setattr(precision, "fast_bfloat16", lambda device, backward: bfloat16)
+    monkeypatch.setattr(torch.cpu, "_is_amx_tile_supported", lambda: amx)
+
+
+@pytest.mark.parametrize(
+    ("device", "abilities", "expected"),
+    [
+        ("cpu", {}, "float32"),
+        ("cpu", {"int8": True}, "int8"),
+        ("cpu", {"int8": True, "bfloat16": True}, "int8"),
+        ("cpu", {"int8": True, "bfloat16": True, "amx": True}, "bfloat16"),
+        ("cuda", {"int8": True, "bfloat16": True}, "bfloat16"),
+        ("mps", {"int8": True}, "float32"),
+    ],
+)
+def test_the_default_follows_the_device(device, abilities, expected, monkeypatch, capsys):
+    pretend(monkeypatch, **abilities)
+    assert select_precision(torch.device(device)) == expected
+    with use_precision("float32"):
+        assert select_precision(torch.device(device)) == "float32"
+    assert not capsys.readouterr().err
+
+
+def test_a_request_that_cannot_be_followed_is_reported(monkeypatch, capsys):
+    pretend(monkeypatch, int8=True)
+    with use_precision("bfloat16"):
+        assert select_precision(CPU) == "float32"
+    assert "cannot compute in bfloat16" in capsys.readouterr().err
+    with use_precision("float32"):
+        assert select_precision(CPU, begun="int8") == "int8"
+    assert "began in int8" in capsys.readouterr().err
+    with pytest.raises(ValueError, match=r"'half'.*float32, int8"), use_precision("half"):
+        pass
+
+
+@pytest.mark.parametrize("name", [pytest.param("int8", marks=needs_kernels), "bfloat16"])
+def test_a_converted_backbone_is_close_and_leaves_its_original_exact(name):
+    torch.manual_seed(0)
+    encoder = build(WIDE_BACKBONE).eval()
+    images = torch.rand(2, 3, 32, 32)
+    exact = encoder(images).maps
+    found = convert_network(encoder, name)(images).maps
+    assert found.dtype == torch.float32
+    assert 0 < (found - exact).norm() / exact.norm() < 0.05
+    assert torch.equal(encoder(images).maps, exact)
+    assert convert_network(encoder, "float32") is None
+
+
+@needs_kernels
+def test_features_of_one_precision_never_pass_for_those_of_another(tmp_path, monkeypatch):
+    monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path))
+    torch.manual_seed(0)
+    encoder = build(WIDE_BACKBONE).eval()
+    images = torch.rand(2, 3, 32, 32)
+    features = {}
+    for name in "int8", "float32":
+        with use_feature_cache(FeatureCache(lambda: 2, precision=name)):
+            features[name] = encoder(images).maps
+    torch.testing.assert_close(features["float32"], encoder(images).maps, atol=1e-3, rtol=1e-3)
+    assert not torch.equal(features["int8"], features["float32"])
+    exact, lowered = sorted(folder.name for folder in tmp_path.iterdir())
+    assert lowered == f"{exact}-int8"
+
+
+@needs_kernels
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_a_run_ends_in_the_precision_in_which_it_began(tmp_path):
+    root = discovery.write_photographs(tmp_path / "photos", range(8))
+
+    def run(name, iterations, requested):
+        more = {"model.encoder.encoder": WIDE_BACKBONE, "train.lr_factors": ()}
+        options = discovery.options(root, **more, **{"train.iterations": iterations})
+        with use_precision(requested):
+            job = train(load_config("discovery_frames", options), tmp_path / name, resume="auto")
+        return job.module.state_dict()
+
+    run("stopped", 2, "int8")
+    resumed = run("stopped", 4, "float32")
+    torch.testing.assert_close(resumed, run("whole", 4, "int8"), atol=0, rtol=0)
+    assert checkpoint.load(tmp_path / "stopped/last.pth")["precision"] == "int8"
+    key = "pipeline.encoder.linear.weight"
+    assert not torch.equal(resumed[key], run("exact", 4, "float32")[key])
+
+
+def test_fit_keeps_the_precision_of_a_folder_that_has_begun(tmp_path, monkeypatch):
+    pretend(monkeypatch, int8=True)
+    assert settings.choose_precision(tmp_path) == "int8"
+    monkeypatch.setattr(settings, "has_begun", lambda out: True)
+    assert settings.choose_precision(tmp_path) == "float32"  # as all folders of 0.6.0
+    file = tmp_path / settings.SETTINGS_FILE
+    file.parent.mkdir()
+    file.write_text(json.dumps({"precision": "int8"}))
+    with use_precision("float32"):
+        assert settings.choose_precision(tmp_path) == "int8"
