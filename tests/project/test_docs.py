@@ -51,6 +51,7 @@ GENERATED = [
         for name in ("api", "cli", "components", "config-options", "paper-index")
     ),
     DOCS / "results/models.md",
+    ROOT / "configs/README.md",
 ]
 PAGES = [  # written by hand
     *sorted(ROOT.glob("*.md")),
@@ -366,9 +367,12 @@ def test_readme_has_the_commands_to_install_train_and_test():
     assert "pip install -e '.[test]' && pytest" in text
 
 
-def test_generated_pages_are_up_to_date():
-    pages = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))["pages"]()
+def test_generated_pages_and_tables_of_scores_are_up_to_date(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "tools/docs")
+    script = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))
+    pages = script["pages"]()
     assert set(pages) == set(GENERATED)
+    pages |= script["pages_with_scores"]()
     outdated = [page_id(path) for path, text in pages.items() if read_page(path) != text]
     assert not outdated, "run python tools/docs/generate_reference.py"
 

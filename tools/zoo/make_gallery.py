@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import argparse
 import json
-import runpy
+import subprocess
+import sys
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
@@ -380,7 +381,7 @@ def main() -> None:
         index[name] = {"caption": caption.strip(), "weights": digests[name]}
         INDEX.write_text(json.dumps(index, indent=2, sort_keys=True) + "\n", "utf-8", newline="\n")
         print(f"{file}: {file.stat().st_size / 1000:.0f} kB, from {source.name}")
-    runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"), run_name="__main__")
+    subprocess.run([sys.executable, ROOT / "tools/docs/generate_reference.py"], check=True)
 
 
 if __name__ == "__main__":

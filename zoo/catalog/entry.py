@@ -35,9 +35,15 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     download: tuple[str, ...] = ()  # addresses of the authors' checkpoint, if they released one
     origin: str = ""  # of weights that are installed, or in the user's Hub namespace
     scope: str = ""  # how far the weights carry: one of index_file.SCOPES, if stated
-    unseen_results: tuple[dict[str, Any], ...] = ()  # on recordings of other labs
-    recipe_results: tuple[dict[str, Any], ...] = ()  # of its config, trained on real recordings
+    unseen_results: tuple[dict[str, Any], ...] = ()  # its weights' scores, as paper_results
+    recipe_results: tuple[dict[str, Any], ...] = ()  # its config's scores, with their command
     checkpoint: Mapping[str, Any] = {}  # the authors' file; see index_file.CHECKPOINT_SCHEMA
+    method: str = ""  # what ``list --method`` takes
+    kind: str = ""  # one of zoo.catalog.method.KINDS, if stated
+    subject: str = ""  # what a model for users' recordings does, in a few words
+    superseded_by: str = ""  # the entry to use instead
+    part_of: str = ""  # for a stage, an entry that starts from it
+    scores: tuple[dict[str, Any], ...] = ()  # on real recordings; see zoo.catalog.scores
 
     def __repr__(self) -> str:
         """Return name, task, dataset and weights; ``_asdict()`` has all fields."""

@@ -28,6 +28,7 @@ from zoo._compat.tables import ENTRIES
 from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
+from zoo.catalog.method import Method
 from zoo.errors import PluginError, UnknownEntryError, ZooError
 from zoo.package import strict_json
 
@@ -45,6 +46,14 @@ def all_entries() -> dict[str, Entry]:
     for index in _all_indices():
         entries = index.entries | entries
     return entries
+
+
+def all_methods() -> dict[str, Method]:
+    """Return all methods by name, in the order of the indices and of their files."""
+    methods: dict[str, Method] = {}
+    for index in _all_indices():
+        methods |= {name: each for name, each in index.methods.items() if name not in methods}
+    return methods
 
 
 def find_entry(name: str) -> Entry:
@@ -78,7 +87,7 @@ def find_entry(name: str) -> Entry:
     hint = f" Did you mean: {', '.join(suggestions)}?" if suggestions else ""
     plugin_errors = "".join(f" {problem}" for problem in _plugin_indices()[1])
     raise UnknownEntryError(
-        f"There is no zoo entry '{name[:99]}'.{hint} See `keypoint-zoo list` for all. For a Hub "
+        f"There is no zoo entry '{name[:99]}'.{hint} See `keypoint-zoo list`. For a Hub "
         f"repository write hf:owner/name, for a folder dir:path.{plugin_errors}"
     )
 
@@ -106,7 +115,7 @@ def register_index(source: str | Path) -> None:
     """
     file = Path(os.path.abspath(source))
     try:
-        index = read_index(file, str(file))
+        index = read_index(file, str(file), _builtin_index())
     except (OSError, RuntimeError, ZooError) as error:
         raise PluginError(f"the index {file} cannot be read: {describe_error(error)}") from error
     for other in _all_indices():
@@ -146,7 +155,7 @@ def _plugin_indices() -> tuple[list[Index], list[str], list[str]]:
         broken.append(f"Plugins cannot be listed: {type(error).__name__}: {error}.")
     for provider, value in entry_points:
         try:
-            index = read_index(_index_file(value), provider)
+            index = read_index(_index_file(value), provider, _builtin_index())
         except Exception as error:  # one broken plugin must not affect the others
             broken.append(
                 f"The index of {provider} cannot be read, so its entries are missing: "

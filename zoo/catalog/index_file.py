@@ -3,6 +3,8 @@
 An index is a JSON file::
 
     {"format_version": 1,
+     "methods": {"acme-net": {"title": "AcmeNet", "paper": "Doe et al., AcmeNet, 2026",
+                              "paper_config": "acme-net-bbc"}},
      "entries": {"acme-net-bbc": {"task": "keypoint-detection",
                                   "architecture": "pipelines/reconstruction",
                                   "dataset": "bbc-pose", "summary": "One sentence.", ...},
@@ -13,10 +15,11 @@ An index is a JSON file::
 ``ROW_SCHEMA`` has all keys of a row. The weights are in ``package``, a folder below that of the
 file, or on the Hub at ``repo_id``, ``commit`` and ``digest`` together; without either, they are not
 published. ``summary`` defaults to the first line of the config. ``download`` lists the addresses at
-which the authors offer a checkpoint for ``converter``. ``scope`` says how far the weights carry,
-and ``unseen_results`` has their scores on recordings of other labs, in the form of
-``paper_results``. ``recipe_results`` has the scores of its config on real recordings: each also has
-an ``interval``, and the ``command`` that trains and scores it.
+which the authors offer a checkpoint for ``converter``. ``scope`` says how far the weights carry.
+
+``method`` and the ``benchmark`` of each of the ``scores`` are described under ``methods`` and
+``benchmarks``, in the same index or in the built-in one. ``paper`` defaults to that of the method.
+``unseen_results`` and ``recipe_results`` follow from the ``scores``, unless a row states them.
 """
 
 from __future__ import annotations
@@ -30,6 +33,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from zoo.catalog.entry import Entry
+from zoo.catalog.method import KINDS, Method
+from zoo.catalog.scores import BENCHMARK_SCHEMA, SCORE_SCHEMA, as_result, join_benchmarks
 from zoo.errors import IntegrityError, ZooError, escape_control_characters
 from zoo.package import schema, strict_json
 from zoo.package.strict_json import NULL, NUMBER, TEXT
@@ -63,10 +68,15 @@ ROW_SCHEMA = {
     "scope?": TEXT,
     "unseen_results?": [PAPER_RESULT_SCHEMA],
     "recipe_results?": [{**PAPER_RESULT_SCHEMA, "interval": [NUMBER], "command": TEXT}],
+    **dict.fromkeys(("method?", "kind?", "subject?", "superseded_by?", "part_of?"), TEXT),
+    "scores?": [SCORE_SCHEMA],
 }
+METHOD_SCHEMA = {"title": TEXT, **{f"{key}?": TEXT for key in Method._field_defaults}}
 ALIAS_SCHEMA = {"to": TEXT, "until": TEXT}
 INDEX_SCHEMA = {
     "format_version": int,
+    "methods?": {"*": METHOD_SCHEMA},
+    "benchmarks?": {"*": BENCHMARK_SCHEMA},
     "entries": {"*": ROW_SCHEMA},
     "aliases?": {"*": ALIAS_SCHEMA},
 }
@@ -78,10 +88,12 @@ class Index(NamedTuple):
     provider: str
     entries: dict[str, Entry]
     aliases: dict[str, tuple[str, str]]
+    methods: Mapping[str, Method] = {}
+    benchmarks: Mapping[str, Mapping[str, Any]] = {}
 
 
-def read_index(file: Path, provider: str) -> Index:
-    """Read and check an index file.
+def read_index(file: Path, provider: str, builtin: Index | None = None) -> Index:
+    """Read and check an index file, which may use the methods and benchmarks of ``builtin``.
 
     Raises:
         OSError: the file cannot be read.
@@ -91,16 +103,42 @@ def read_index(file: Path, provider: str) -> Index:
     schema.check_version(content, str(file))
     strict_json.validate_schema(content, INDEX_SCHEMA, file.name)
     _check_printable(content, file.name)
-    entries = {
-        name: _parse_entry(name, row, file, provider) for name, row in content["entries"].items()
-    }
+    methods = {name: Method(name, **row) for name, row in content.get("methods", {}).items()}
+    benchmarks = content.get("benchmarks", {})
+    if builtin is not None:
+        methods |= builtin.methods
+        benchmarks |= builtin.benchmarks
+    entries = {}
+    for name, row in content["entries"].items():
+        completed = _complete_row(row, methods, benchmarks, f"{file.name}: {name}")
+        entries[name] = _parse_entry(name, completed, file, provider)
     aliases = {old: (row["to"], row["until"]) for old, row in content.get("aliases", {}).items()}
     for old, (new, _) in aliases.items():
         if new not in entries or old in entries:
             raise IntegrityError(
                 f"{file.name}: the alias '{old}' is the name of an entry, or does not lead to one."
             )
-    return Index(provider, entries, aliases)
+    return Index(provider, entries, aliases, methods, benchmarks)
+
+
+def _complete_row(
+    row: Mapping[str, Any], methods: Mapping[str, Method], benchmarks: Mapping[str, Any], where: str
+) -> dict[str, Any]:
+    """Return a row with what follows from its method and from the benchmarks of its scores."""
+    if "kind" in row and row["kind"] not in KINDS:
+        raise IntegrityError(f"{where}: kind {row['kind']!r} must be one of {', '.join(KINDS)}.")
+    if "method" in row and row["method"] not in methods:
+        raise IntegrityError(
+            f"{where}: there is no method {row['method']!r}. Describe it under 'methods'."
+        )
+    scores = join_benchmarks(row.get("scores", ()), benchmarks, where)
+    defaults: dict[str, Any] = {"paper": methods[row["method"]].paper if "method" in row else ""}
+    if "package" in row or "repo_id" in row:
+        defaults["unseen_results"] = map(as_result, scores)
+    else:
+        complete = (score for score in scores if {"command", "interval"} <= score.keys())
+        defaults["recipe_results"] = map(as_result, complete)
+    return {**defaults, **row, "scores": scores}
 
 
 def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -> Entry:

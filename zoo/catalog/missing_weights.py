@@ -53,14 +53,14 @@ def find_nearest_with_weights(entry: Entry) -> Entry | None:
 
     Of several, one for people is preferred for a dataset of people, and then one of real images.
     """
-    method, *words = entry.name.split("-")
+    words = entry.name.split("-")[1:]
     is_of_people = entry.dataset.startswith(DATASETS_OF_PEOPLE)
 
     def closeness(other: Entry) -> tuple[bool, ...]:
-        other_method, *other_words = other.name.split("-")
         return (
-            other_method == method,
-            bool({*words} & {*other_words}),
+            other.method == entry.method,
+            not other.superseded_by,
+            bool({*words} & {*other.name.split("-")[1:]}),
             is_of_people == other.dataset.startswith(DATASETS_OF_PEOPLE),
             other.scope == SCOPES[-1],
             other.scope != SCOPES[0],

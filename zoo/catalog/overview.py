@@ -8,12 +8,19 @@ from typing import Any
 
 from zoo.catalog.entry import Entry
 from zoo.catalog.index_file import SCOPES
+from zoo.catalog.missing_weights import convert_command
 from zoo.errors import ZooError
 from zoo.formatting import format_number
 from zoo.package import schema, strict_json
 
 # what the models of a task do besides finding landmarks
 TASK_VERBS = {"motion-transfer": "animates", "forecasting": "forecasts"}
+RUN_COMMANDS = {
+    "keypoint-detection": "keypoint-zoo predict {name} clip.mp4 --out results",
+    "motion-transfer": "keypoint-zoo animate {name} photo.jpg clip.mp4 --out moved.mp4",
+    "forecasting": "keypoint-zoo forecast {name} clip.mp4 --out next.mp4",
+}
+AUTHORS_WEIGHTS = "authors'"
 
 
 def read_package_config(entry: Entry) -> dict[str, Any] | None:
@@ -52,15 +59,32 @@ def is_tested_elsewhere(entry: Entry) -> bool:
     return entry.scope == SCOPES[-1]
 
 
-def is_example(entry: Entry) -> bool:
-    """Return whether a model states that it knows only generated data or few recordings."""
-    return entry.scope in SCOPES[:-1]
+def is_recommended(entry: Entry) -> bool:
+    """Return whether a model is the one to use on the recordings of its subject."""
+    return is_tested_elsewhere(entry) and not entry.superseded_by
 
 
 def describe_scope(entry: Entry) -> str:
-    """Return how far a model carries, with its first score there: ``one recording (0.69)``."""
-    scores = "".join(f" ({format_number(row['value'])})" for row in entry.unseen_results[:1])
-    return entry.scope + scores
+    """Return how far a model's weights carry; '' if it does not say."""
+    # The stored value would suggest that those labs have made the tests.
+    return "tested on other labs' recordings" if is_tested_elsewhere(entry) else entry.scope
+
+
+def describe_weights(entry: Entry) -> str:
+    """Return where the weights of an entry are; ``authors'`` if they can be installed, or ''."""
+    if entry.weights != "none":
+        return entry.weights
+    return AUTHORS_WEIGHTS if convert_command(entry) else ""
+
+
+def run_command(entry: Entry) -> str:
+    """Return a command that applies a model to the user's clip; '' if it takes no clip."""
+    return RUN_COMMANDS.get(entry.task, "").format(name=entry.name)
+
+
+def config_name(name: str) -> str:
+    """Return what ``train`` takes for the entry of that name: ``fomm_vox`` for ``fomm-vox``."""
+    return name.replace("-", "_")
 
 
 def describe_metric(result: Mapping[str, Any]) -> str:

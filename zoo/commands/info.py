@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from zoo.catalog import overview
+from zoo.catalog.entry import Entry
+from zoo.catalog.index import all_entries, is_known
+from zoo.catalog.method import KINDS
 from zoo.catalog.missing_weights import convert_command, pull_command
 from zoo.cli.output import (
     NAMESPACE_OPTION,
@@ -35,6 +40,8 @@ def run(ref: str, namespace: str | None = None) -> CommandResult:
     from zoo.models.info import info
     from zoo.package.strict_json import read_json
 
+    if "_" in ref and is_known(ref.replace("_", "-")) and not Path(ref).exists():
+        ref = ref.replace("_", "-")  # the name of its config, as `list` shows it
     details = info(ref, namespace=namespace)
     results = list(details.entry.results)
     if details.path is not None:  # including those reported by the paper or others
@@ -49,11 +56,7 @@ def run(ref: str, namespace: str | None = None) -> CommandResult:
             rows += format_table(_paper_rows(details.entry.paper_results), indent=2)
         if rows:
             lines += ["", f"{title}:", *(f"  {line}" for line in rows)]
-    if rows := format_table(_paper_rows(details.entry.unseen_results), indent=2):
-        lines += ["", "Measured in other labs:", *(f"  {line}" for line in rows)]
-    if details.entry.recipe_results:
-        lines += ["", "Measured after training its config:"]
-        lines += _recipe_lines(details.entry.recipe_results)
+    lines += _format_benchmarks(details.entry)
     return CommandResult({**to_json(details), "results": results}, lines)
 
 
@@ -61,10 +64,15 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     """Yield what is known about an entry besides its results, as name and value."""
     entry, config = details.entry, details.config
     licence = f" ({entry.data_licence})" if entry.data_licence else ""
+    yield "superseded by", entry.superseded_by
+    yield "run", overview.run_command(entry) if overview.is_tested_elsewhere(entry) else ""
+    yield "method", entry.method
+    yield "kind", f"{entry.kind} ({KINDS[entry.kind]})" if entry.kind else ""
+    yield "part of", entry.part_of
     yield "task", entry.task
     yield "architecture", entry.architecture
     yield "data", f"{entry.dataset}{licence}"
-    yield "scope", entry.scope
+    yield "scope", overview.describe_scope(entry)
     yield "paper", entry.paper
     yield "provider", entry.provider
     yield "licence", f"{entry.license or 'none stated'}, of the weights" if config else ""
@@ -93,6 +101,7 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
         else "not counted"
     )
     yield "FLOPs", flops
+    yield "input", "crops, so predict needs --crop" if overview.get_crop_scale(config) else ""
     yield "landmarks", f"{keypoints['count']} {keypoints['semantics']}"
     revision = f"hf:{entry.repo_id}@{details.commit}, " if details.commit else ""
     yield "where", f"{revision}{details.path}"
@@ -126,13 +135,41 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
     return rows
 
 
-def _recipe_lines(results: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    """Yield each result with its interval, and below it the command that gives it."""
-    for row in results:
-        interval = " to ".join(map(format_number, row["interval"]))
-        yield f"  {row['dataset']}, {row['setting']}: {format_score(row)} ({interval})"
-        yield f"    {row['command']}"
-    yield f"  {results[0]['metric']}; the data and baselines are in {results[0]['source']}"
+def _format_benchmarks(entry: Entry) -> Iterator[str]:
+    """Yield an entry's scores on real recordings, beside baselines and its other versions."""
+    if not entry.scores:  # an index may state these rows instead
+        results = [*entry.unseen_results, *entry.recipe_results]
+        yield from ("", "Measured on real recordings:") if results else ()
+        yield from (f"  {line}" for line in format_table(_paper_rows(results), indent=2))
+        yield from (f"  {row['command']}" for row in entry.recipe_results)
+        return
+    versions = [
+        other
+        for other in all_entries().values()
+        if other.superseded_by == entry.name or other.name == entry.superseded_by
+    ]
+    yield from ("", "Measured on real recordings:")
+    for name, first in {score["benchmark"]: score for score in entry.scores}.items():
+        direction = "higher" if first["higher_is_better"] else "lower"
+        yield f"  {first['dataset']}, {first['subset']}"
+        yield f"    {overview.describe_metric(first)}; {direction} is better; see {first['source']}"
+        scores = [(e, s) for e in (entry, *versions) for s in e.scores if s["benchmark"] == name]
+        rows = [_describe_score(*pair) for pair in scores]
+        baselines = {key: v for _, score in scores for key, v in score["baselines"].items()}
+        rows += [(f"baseline: {key}", format_number(v), "") for key, v in baselines.items()]
+        yield from (f"    {line}" for line in format_table(rows, indent=4))
+        yield from (f"    {score['command']}" for _, score in scores if "command" in score)
+
+
+def _describe_score(entry: Entry, score: Mapping[str, Any]) -> tuple[str, str, str]:
+    """Return what was scored, its value, and remarks on that."""
+    remarks = []
+    if "interval" in score:
+        remarks.append("interval " + " to ".join(map(format_number, score["interval"])))
+    if "tuned_on_test" in score:
+        remarks.append(f"tuned on the test data: {score['tuned_on_test']}")
+    label = ", ".join(filter(None, (entry.name, score.get("setting"))))
+    return label, format_number(score["value"]), "; ".join(remarks)
 
 
 def _paper_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:

@@ -1,32 +1,32 @@
-"""List the models of the zoo; patterns and filters select entries.
+"""List the models to use and the methods to train.
 
-Without arguments, it shows the models that have weights, each with how far it
-carries, its score and its best baseline. Those that are tested in other labs
-come first, and the examples last. It sums up the recipes: the entries still to
-be trained.
-A pattern or a filter gives one row per entry, models first; "*" gives all.
---json always gives every matching entry.
+Without arguments, it shows the trained models for your recordings, and each
+method with its paper's config and the config to start with on a CPU.
+--method shows all configs and weights of a method.
+A pattern or a filter gives one row per entry, those with weights first; "*"
+gives all. --json always gives every matching entry. For scores, see info.
 """
 
 from __future__ import annotations
 
 import argparse
 import textwrap
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from zoo.catalog import overview
-from zoo.catalog.entry import Entry
-from zoo.catalog.missing_weights import convert_command
-from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_score, format_table, notice
-from zoo.formatting import format_number
+from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
+from zoo.catalog.index import all_methods
+from zoo.catalog.method import KINDS, Method
+from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_table, notice
 
-TEXT_WIDTH = 80
-GROUP_TITLES = (
-    "Models for your recordings:",
-    "Models that do not state how far they carry:",
-    "Examples, which know only generated data or few recordings:",
+WIDTH = 100
+INDENT = "  "
+MAX_NAME_WIDTH = 32  # a longer name would leave too little of each summary beside it
+HINTS = (
+    "A method may have bundled weights, which are mostly examples, its authors' weights, or both.",
+    "Train with `keypoint-zoo train CONFIG`. A paper's config needs its dataset and a GPU.",
+    'For more, see `keypoint-zoo info NAME`, `list --method METHOD`, or `list "*"` for all.',
 )
 
 
@@ -35,7 +35,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "pattern", nargs="*", metavar="PATTERN", help="glob pattern of names, such as 'fomm-*'"
     )
-    for name in ("exclude", "task", "dataset", "license", "architecture"):
+    for name in ("method", "exclude", "task", "dataset", "license", "architecture"):
         subject = "names to leave out" if name == "exclude" else f"the {name}"
         text = f"a pattern of {subject}; may be repeated"
         parser.add_argument(f"--{name}", action="append", metavar="PATTERN", help=text)
@@ -61,91 +61,128 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
             from registry.config.locations import SHIPPED_CONFIG_DIR  # lazy: imports mmengine
 
             notice(f"This lists models. The configs that train takes are in {SHIPPED_CONFIG_DIR}")
+        if filters.get("method"):
+            notice(f"The methods are {', '.join(all_methods())}.")
         return CommandResult([], ())
     namespace = hub_namespace(filters.get("namespace"))
     if namespace and any(entry.weights == "none" for entry in entries):
         notice(f"{namespace} may have more weights: keypoint-zoo list --hub '{namespace}/*'")
     given = {key for key, value in filters.items() if value is not None} - {"namespace", "source"}
-    if pattern or exclude or given or filters.get("source") == "hub":
+    if pattern or exclude or given - {"method"} or filters.get("source") == "hub":
         return CommandResult(entries, _format_entries(entries))
-    models = [entry for entry in entries if entry.weights != "none"]
-    recipes = [entry for entry in entries if entry.weights == "none"]
-    return CommandResult(entries, [*_format_models(models), *_summarize_recipes(recipes)])
+    methods = _group_by_method(entries)
+    if given:
+        lines = [line for pair in methods.items() for line in ("", *_format_method(*pair))]
+        return CommandResult(entries, lines[1:])
+    return CommandResult(entries, [*_format_models(entries), *_format_methods(methods), "", *HINTS])
 
 
-def _group(entry: Entry) -> int:
-    """Return the index of an entry's title in `GROUP_TITLES`."""
-    return 0 if overview.is_tested_elsewhere(entry) else 2 if overview.is_example(entry) else 1
+def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
+    groups = {
+        method: [entry for entry in entries if entry.method == name]
+        for name, method in all_methods().items()
+    }
+    return {method: members for method, members in groups.items() if members}
+
+
+def _format_models(entries: Sequence[Entry]) -> Iterator[str]:
+    """Yield the recommended models with their commands, and the weights that the user has added."""
+    rows = []
+    recommended = list(filter(overview.is_recommended, entries))
+    for entry in recommended:
+        rows += [(entry.name, entry.subject or entry.summary), ("", overview.run_command(entry))]
+    yield "Trained models for your recordings:"
+    yield from _indent(format_table(rows, indent=len(INDENT)))
+    added = [
+        (entry.name, entry.origin or entry.summary)
+        for entry in entries
+        if entry.weights != "none" and entry not in recommended
+        if entry.provider != BUILTIN_PROVIDER or entry.weights != "bundled"
+    ]
+    if added:
+        yield from ("", "Weights that you have installed, and those of plugins:")
+        yield from _indent(format_table(added, indent=len(INDENT)))
+    yield ""
+
+
+def _format_methods(methods: dict[Method, list[Entry]]) -> list[str]:
+    """Return a table with one row for each method."""
+    rows = [("method", "by", "learns", "paper's config", "start on a CPU", "weights")]
+    for method, entries in methods.items():
+        sources = {overview.describe_weights(entry) for entry in entries}
+        has_authors = overview.AUTHORS_WEIGHTS in sources
+        has_others = bool(sources - {overview.AUTHORS_WEIGHTS, ""})
+        if has_authors:
+            weights = "both" if has_others else overview.AUTHORS_WEIGHTS
+        else:
+            weights = "bundled" if has_others else ""
+        paper_config = overview.config_name(method.paper_config)
+        start = overview.config_name(method.start)
+        rows.append((method.name, method.authors, method.learns, paper_config, start, weights))
+    return format_table(rows)
+
+
+def _format_method(method: Method, entries: Sequence[Entry]) -> Iterator[str]:
+    """Yield the entries of a method by their kind."""
+    yield method.title
+    if method.paper:
+        yield from _wrap(f"{'Paper' if method.authors else 'It builds on'}: {method.paper}")
+    for label, name in (("The paper's config", method.paper_config), ("On a CPU", method.start)):
+        if name:
+            yield f"{label}: keypoint-zoo train {overview.config_name(name)}"
+    for kind, title in {**KINDS, "": "Other entries"}.items():
+        if members := [entry for entry in entries if entry.kind == kind]:
+            yield from ("", f"{title}:")
+            width = min(max(len(entry.name) for entry in members), MAX_NAME_WIDTH)
+            for entry in members:
+                yield from _format_summary(entry, width)
+
+
+def _format_summary(entry: Entry, name_width: int) -> list[str]:
+    """Return an entry's name beside its summary, and what weights it has."""
+    notes = [entry.summary]
+    if entry.superseded_by:
+        notes.append(f"Superseded by {entry.superseded_by}.")
+    if weights := overview.describe_weights(entry):
+        facts = filter(None, (weights, overview.describe_scope(entry)))
+        notes.append(f"Weights: {', '.join(facts)}.")
+    margin = " " * (name_width + 2 * len(INDENT))
+    lines = _wrap(" ".join(notes), margin)
+    name = INDENT + entry.name
+    if len(entry.name) > name_width:
+        return [name, *lines]
+    return [name + lines[0][len(name) :], *lines[1:]]
 
 
 def _format_entries(entries: Sequence[Entry]) -> list[str]:
     """Return a table with one row per entry, those with weights first."""
-    rows: list[Sequence[str]] = []
-    for entry in sorted(entries, key=lambda entry: (entry.weights == "none", _group(entry))):
-        score = baseline = ""
-        for result in entry.results[:1]:
-            score = f"{result['protocol']} {format_score(result)}"
-            baseline = overview.describe_best_baseline(result)
-        cells = (entry.name, entry.task, entry.dataset, entry.weights, entry.license or "")
-        rows.append((*cells, score, baseline, entry.origin))
-    header = ("name", "task", "dataset", "weights", "licence", "result", "best baseline", "origin")
-    return _format_columns(header, rows, optional=("best baseline", "origin"))
+    entries = sorted(entries, key=lambda e: (e.weights == "none", not overview.is_recommended(e)))
+    columns = {
+        "name": [entry.name for entry in entries],
+        "method": [entry.method for entry in entries],
+        "kind": ["superseded" if entry.superseded_by else entry.kind for entry in entries],
+        "task": [entry.task for entry in entries],
+        "dataset": [entry.dataset for entry in entries],
+        "weights": [overview.describe_weights(entry) or "none" for entry in entries],
+        "licence": [entry.license or "" for entry in entries],
+        "origin": [entry.origin for entry in entries],
+    }
+    columns = {title: cells for title, cells in columns.items() if any(cells)}
+
+    def rows() -> list[Sequence[str]]:
+        return [tuple(columns), *zip(*columns.values())]
+
+    for title in ("task", "dataset"):  # the method and the name say most of these
+        if max(map(len, format_table(rows(), cut=False))) > WIDTH:
+            columns.pop(title, None)
+    return format_table(rows())
 
 
-def _format_models(models: Sequence[Entry]) -> list[str]:
-    """Return tables to choose a model by; a narrow terminal cuts what matters least."""
-    if not models:
-        return []
-    rows: list[Sequence[str]] = []
-    cropped = []
-    for entry in models:
-        config = overview.read_package_config(entry)
-        if config and overview.get_crop_scale(config):
-            cropped.append(entry.name)
-        finds = overview.describe_outputs(config) if config else entry.task
-        score = baseline = metric = ""
-        for result in entry.results[:1]:
-            score, metric = format_number(result["value"]), overview.describe_metric(result)
-            baseline = overview.describe_best_baseline(result)
-        scope = overview.describe_scope(entry)
-        cells = (entry.name, finds, scope, entry.dataset, score, baseline, metric)
-        rows.append((*cells, entry.license or "", entry.origin))
-    header = ("name", "finds", "scope", "trained on", "score", "best baseline", "metric", "licence")
-    head, *body = _format_columns((*header, "origin"), rows, optional=("scope", "origin"))
-    lines: list[str] = []
-    for group, title in enumerate(GROUP_TITLES):
-        if members := [line for line, entry in zip(body, models) if _group(entry) == group]:
-            lines += ["", title, head, *members]
-    if metrics := {overview.describe_metric(r) for e in models for r in e.unseen_results[:1]}:
-        lines += ["", *_wrap(f"After a scope, in another lab: {'; '.join(sorted(metrics))}.")]
-    if cropped:
-        lines += ["", *_wrap(f"Trained on crops, so predict needs --crop: {', '.join(cropped)}.")]
-    return [*lines[1:], ""]
+def _indent(lines: Sequence[str]) -> list[str]:
+    return [INDENT + line for line in lines]
 
 
-def _summarize_recipes(recipes: Sequence[Entry]) -> list[str]:
-    """Return a few lines on the entries without weights, and the commands that tell more."""
-    hints = [("keypoint-zoo info NAME", "all scores of a model, or how to get weights")]
-    lines = []
-    if recipes:
-        methods = Counter(entry.name.partition("-")[0] for entry in recipes)
-        counts = ", ".join(f"{name} ({count})" for name, count in methods.most_common())
-        text = f"{len(recipes)} more entries are recipes, without weights: {counts}."
-        if convertible := sum(bool(convert_command(entry)) for entry in recipes):
-            text += f" For {convertible} of them, the authors' checkpoint can be converted."
-        lines = _wrap(text)
-        example = f'"{methods.most_common(1)[0][0]}*"'
-        hints.insert(0, ('keypoint-zoo list "*"', f"every entry; or a pattern, such as {example}"))
-    return [*lines, *(f"  {line}" for line in format_table(hints, indent=2))]
-
-
-def _format_columns(
-    header: Sequence[str], rows: Sequence[Sequence[str]], optional: Sequence[str]
-) -> list[str]:
-    """Return a table without those of the ``optional`` columns that are empty."""
-    columns = [cells for cells in zip(header, *rows) if cells[0] not in optional or any(cells[1:])]
-    return format_table(list(zip(*columns)))
-
-
-def _wrap(text: str) -> list[str]:
-    return textwrap.wrap(text, TEXT_WIDTH, break_on_hyphens=False, break_long_words=False)
+def _wrap(text: str, margin: str = "") -> list[str]:
+    wrapper = textwrap.TextWrapper(WIDTH, margin, margin, break_long_words=False)
+    wrapper.break_on_hyphens = False
+    return wrapper.wrap(text)

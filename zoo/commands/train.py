@@ -3,9 +3,9 @@
 CONFIG is the name of a shipped config, a .py or .yaml file, or a run's
 config.json. Shipped configs are named METHOD_DATA: imm_puppets trains IMM on
 generated figures, and factorized_video trains on your video.
-`keypoint-zoo list "*"` shows the models that they train, whose names have
-hyphens instead. A recipe such as named_rodent_v2 trains its networks in folders
-beside the work dir, and joins them there.
+`keypoint-zoo list` shows which one to start with. A recipe such as
+named_rodent_v2 trains its networks in folders beside the work dir, and joins
+them there.
 
 Before you ask for a paper's dataset, try its config with --rehearse. It trains
 the model at its full size for 200 steps, on generated people or on your own

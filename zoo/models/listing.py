@@ -36,6 +36,7 @@ def list_entries(
     cached: bool | None = None,
     sort: str = "name",
     namespace: str | None = None,
+    method: str | Iterable[str] | None = None,
 ) -> list[Entry]:
     """Return the entries that match all filters; uses the network only with ``source="hub"``.
 
@@ -50,6 +51,7 @@ def list_entries(
         cached: True for entries that load without network, False for the others.
         sort: ``name`` (2 before 10), or a metric, best first and entries without it last.
         namespace: as for ``zoo.load``. Its weights are listed once they are in the Hub's cache.
+        method: a glob of the method, such as ``fomm``, or a list of them.
 
     Raises:
         ValueError: ``metric``, ``source`` or ``sort`` is not valid.
@@ -85,7 +87,7 @@ def list_entries(
         e for e in entries if name_matches(e.name, included) and not name_matches(e.name, excluded)
     ]
     filters = {"task": task, "dataset": dataset, "license": license, "architecture": architecture}
-    for key, patterns in filters.items():
+    for key, patterns in {**filters, "method": method}.items():
         if patterns is not None:
             globs = _to_globs(patterns)
             entries = [entry for entry in entries if matches(getattr(entry, key), globs)]

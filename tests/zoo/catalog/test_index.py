@@ -538,7 +538,7 @@ def test_an_unknown_name_is_told_what_to_do():
     start = "There is no zoo entry 'factorised-bbc'. Did you mean: factorized-bbc, "
     assert text.startswith(start)
     assert text.endswith(
-        "? See `keypoint-zoo list` for all. For a Hub repository write hf:owner/name, for a folder "
+        "? See `keypoint-zoo list`. For a Hub repository write hf:owner/name, for a folder "
         "dir:path."
     )
     assert isinstance(error.value, KeyError)
@@ -650,6 +650,12 @@ def test_the_licence_of_a_card():
         (
             {"a": {**ROW, "summary": ""}},
             "index.json: a: the summary is missing, and there is no config with one",
+        ),
+        ({"a": {**ROW, "kind": "big"}}, "index.json: a: kind 'big' must be one of paper, "),
+        ({"a": {**ROW, "method": "x"}}, "index.json: a: there is no method 'x'. Describe it "),
+        (
+            {"a": {**ROW, "scores": [{"benchmark": "x", "value": 1}]}},
+            "index.json: a: there is no benchmark 'x'. Describe it ",
         ),
         ({"A b": ROW}, "index.json: A b: 'A b' cannot be the name of an entry"),
         ({"a": {**ROW, "package": "../x"}}, "a: package must be a folder below the index's folder"),

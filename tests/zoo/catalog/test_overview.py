@@ -2,7 +2,7 @@
 
 import json
 import re
-import runpy
+from importlib import import_module
 
 import pytest
 
@@ -11,6 +11,7 @@ from tests.support.packages import package_files
 from tests.support.paths import ROOT
 from tests.support.zoo_packages import evaluation
 from zoo.catalog import index
+from zoo.catalog.method import KINDS
 from zoo.cli import main
 from zoo.package.strict_json import pretty_json
 from zoo.package.writer import write_package
@@ -24,7 +25,7 @@ def add_entry(tmp_path, monkeypatch):
     """Return a function that adds a bundled entry, trained on crops, with these results."""
     monkeypatch.setattr(index, "_registered", {})
 
-    def add(*results):
+    def add(*results, **more):
         files = package_files("new-flies")
         config = json.loads(files["config.json"])
         config["keypoints"] |= {"semantics": "annotated", "names": ["head", "left", "right"]}
@@ -32,7 +33,7 @@ def add_entry(tmp_path, monkeypatch):
         files["config.json"] = pretty_json(config)
         files["evaluation.json"] = pretty_json(evaluation(*results))
         write_package(tmp_path / "flies", files)
-        row = ROW | {"summary": "Flies.", "package": "flies", "license": "mit"}
+        row = ROW | {"summary": "Flies.", "package": "flies", "license": "mit"} | more
         content = {"format_version": 1, "entries": {"new-flies": row | {"data_licence": "CC0"}}}
         (tmp_path / "index.json").write_text(json.dumps(content))
         zoo.register_index(tmp_path / "index.json")
@@ -40,77 +41,139 @@ def add_entry(tmp_path, monkeypatch):
     return add
 
 
-def listed(capsys, *words):
-    """Return the rows of the tables that ``list`` prints, by name, and all its text."""
-    assert main(["list", *words]) == 0
-    text, names = capsys.readouterr().out, zoo.names()
-    rows = [re.split(r"  +", line) for line in text.splitlines()]
-    return {row[0]: row[1:] for row in rows if row[0] in names and row[1:]}, text
+@pytest.fixture
+def generator(monkeypatch):
+    """Return a function that imports a script of tools/docs."""
+    monkeypatch.syspath_prepend(ROOT / "tools/docs")
+    return import_module
 
 
-def test_models_are_shown_and_recipes_summed_up(capsys):
-    rows, rest = listed(capsys)
-    assert sorted(rows) == sorted(zoo.names(cached=True))
-    assert rows["fomm-puppets"][:3] == ["16 landmarks, animates", "generated data", "puppets"]
-    assert rows["named-bees"][1] == "one recording"
-    [unseen, *_] = zoo.info("named-rodent").entry.unseen_results
-    assert rows["named-rodent"][1] == f"tested in other labs ({unseen['value']})"
-    assert f"{unseen['value']:.2f} as recorded" in (
-        zoo.info("named-rodent").path / "README.md"
-    ).read_text("utf-8")
-    recipes = zoo.names(cached=False)
-    text = " ".join(rest.split())
-    assert f"{len(recipes)} more entries are recipes" in text
-    assert sum(map(int, re.findall(r"\((\d+)\)", text.partition("are recipes")[2]))) == len(recipes)
-    pattern = re.search(r'keypoint-zoo list "(.+?)"', rest)[1]
-    assert set(listed(capsys, pattern)[0]) == set(zoo.names())
+def printed(capsys, *words):
+    assert main(list(words)) == 0
+    return capsys.readouterr().out
 
 
-def test_models_that_carry_come_first_and_examples_last(add_entry, capsys):
-    add_entry()
-    order = ["for your recordings", "named-rodent ", "do not state", "new-flies ", "Examples"]
-    text = listed(capsys)[1]
-    places = [text.index(words) for words in (*order, "distilled-bees ")]
+def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
+    text = printed(capsys, "list")
+    lines = text.splitlines()
+    assert len(lines) <= 40
+    assert max(map(len, lines)) <= 100
+    shown = {word for word in text.split() if word in zoo.names(cached=True)}
+    assert shown == {
+        "named-person-v2",
+        "named-rodent-v2",
+        "flow-portraits",
+        "factorized-upper-body",
+    }
+    assert "keypoint-zoo animate flow-portraits photo.jpg clip.mp4" in text
+    rows = {line.split()[0]: line.split()[-3:] for line in lines if line}
+    assert rows["keypointgan"] == ["keypointgan_h36m", "keypointgan_frames", "both"]
+    assert rows["factorized"] == ["factorized_bbc", "factorized_video", "bundled"]
+    assert rows["imm"] == ["imm_celeba", "imm_video", "authors'"]
+
+
+def test_every_entry_is_listed_once_with_its_method_and_once_among_all(capsys):
+    for words, indent in ((("--method", "*"), "  "), (("*",), "")):
+        text = printed(capsys, "list", *words)
+        assert max(map(len, text.splitlines())) <= 100
+        names = re.findall(rf"^{indent}([a-z]\w*-[\w-]+)", text, re.M)
+        assert sorted(names) == sorted(zoo.names())
+    assert re.search(r"^named-person +generated +superseded ", text, re.M)
+    text = printed(capsys, "list", "--method", "factorized")
+    order = ["published size", "factorized-bbc ", "Small", "factorized-video ", "Ablations"]
+    places = [text.index(words) for words in (*order, "factorized-bbc-no-mask")]
     assert places == sorted(places)
-    assert list(listed(capsys, "named-bees", "named-rodent")[0]) == ["named-rodent", "named-bees"]
-    assert main(["list", "--json"]) == 0
-    assert [row["name"] for row in json.loads(capsys.readouterr().out)] == zoo.names()
-
-    model_page = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))["model_page"]
-    blocks = model_page(zoo.list(["named-bees", "named-rodent"]))
-    assert [block for block in blocks if block.startswith("##")][:5] == [
-        *("## Models for your recordings", "### named-rodent", "## About the examples"),
-        *("## Examples of named keypoints", "### named-bees"),
-    ]
 
 
-@pytest.mark.parametrize(
-    ("higher_is_better", "best"),
-    [(False, ["6.5 (ridge pixels)"]), (True, ["40 (untrained)"]), (None, [])],
-)
-def test_a_new_model_is_listed_with_its_best_baseline(higher_is_better, best, add_entry, capsys):
-    result = {"metric": "keypoint_error", "unit": "px", "value": 1.25, "baselines": BASELINES}
-    add_entry(result | {"higher_is_better": higher_is_better})
-    rows, rest = listed(capsys)
-    expected = ["3 named keypoints", "flies", "1.25", *best, "keypoint error, px", "mit"]
-    assert rows["new-flies"] == expected
-    assert "new-flies" in re.search(r"predict needs --crop:(.*?)\n\n", rest, re.DOTALL)[1]
-    assert listed(capsys, "--dataset", "flies", "new-*")[0]["new-flies"][5:] == best
+def test_the_index_refers_only_to_what_it_has():
+    entries = {entry.name: entry for entry in zoo.list()}
+    for entry in entries.values():
+        assert entry.method
+        assert entry.kind in KINDS
+        assert bool(entry.part_of) == (entry.kind == "stage"), entry.name
+        assert {entry.part_of, entry.superseded_by} <= {"", *entries}
+        assert all((ROOT / score["source"].partition("#")[0]).is_file() for score in entry.scores)
+    for method in index.all_methods().values():
+        assert bool(method.paper_config) == bool(method.authors)
+        assert not method.paper_config or entries[method.paper_config].kind == "paper"
+        assert not method.start or entries[method.start].kind in ("small", "original")
+        for name in filter(None, (method.paper_config, method.start)):
+            assert entries[name].method == method.name
+
+
+def test_info_sets_a_model_beside_its_successor_on_the_same_data(capsys):
+    text = printed(capsys, "info", "named-rodent")
+    assert re.search(r"^superseded by +named-rodent-v2$", text, re.M)
+    pairs = text.partition("AlphaTracker's pairs on bedding")[2]
+    assert re.search(r"named-rodent +0.7 .*\n +named-rodent-v2 +0.82 +tuned on the test", pairs)
+
+
+def test_info_takes_a_config_and_gives_its_baselines_and_command(capsys):
+    text = printed(capsys, "info", "factorized_signers")
+    assert re.search(r"baseline: the same before its first step +65.6", text)
+    assert "keypoint-zoo train factorized_signers --cfg-options data.train.root=CLIPS" in text
+
+
+def test_the_fields_of_0_6_0_follow_from_the_scores():
+    assert zoo.info("imm-video").entry.recipe_results[0] == {
+        "dataset": "signers",
+        "metric": "joints within 6 of 128 pixels",
+        "unit": "%",
+        "setting": "its own encoder",
+        "source": "docs/results/papers.md",
+        "value": 27.1,
+        "interval": [14.4, 38.6],
+        "command": "keypoint-zoo compare imm_video --data signers.py --minutes 10",
+    }
+    entry = zoo.info("named-rodent").entry
+    assert entry.unseen_results[0]["value"] == 0.9
+    assert "0.90 as recorded" in (entry.folder / "README.md").read_text("utf-8")
+    assert zoo.info("fomm-vox").entry.paper.startswith("Siarohin et al., First Order")
+
+
+def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator):
+    score = {"benchmark": "signers", "value": 90.5, "baselines": {"untrained": 70.5}}
+    add_entry(method="factorized", scores=[score | {"tuned_on_test": "its size"}])
+    assert re.search(r"those of plugins:\n  new-flies  Flies\.", printed(capsys, "list"))
+    assert "Other entries:\n  new-flies" in printed(capsys, "list", "--method", "factorized")
+    assert "predict needs --crop" in printed(capsys, "info", "new-flies")
+
+    page = "<!-- scores: signers -->\nold\n<!-- end -->\n<!-- headline: new-flies:signers -->\n"
+    entries = zoo.list(["factorized-upper-body", "new-flies"])
+    filled = generator("catalogue_tables").fill_score_tables(f"{page}<!-- end -->", entries)
+    assert "old" not in filled
+    assert "| `new-flies` | 90.5 | its size |\n| `factorized-upper-body` | 75.9 (71.2" in filled
+    assert "| baseline: mean pose | 27.4 |" in filled
+    assert "**90.5** against 70.5 (untrained) | yes |" in filled
+
+
+def test_an_index_of_0_6_0_still_shows_its_results(add_entry, capsys):
+    result = {"dataset": "other flies", "metric": "error", "unit": "px", "setting": "by day"}
+    add_entry(unseen_results=[result | {"source": "notes", "value": 2.5}])
+    assert re.search(r"error +2.5 px +other flies +by day", printed(capsys, "info", "new-flies"))
 
 
 def test_a_damaged_model_without_results_is_still_listed(add_entry, tmp_path, capsys):
     add_entry()
     (tmp_path / "flies/config.json").write_text('{"keypoints": 3}')
-    assert listed(capsys)[0]["new-flies"] == ["keypoint-detection", "flies", "mit"]
+    assert "new-flies" in printed(capsys, "list")
 
 
-def test_a_new_model_gets_its_section_in_the_manual(add_entry):
+def test_the_gallery_has_the_recommended_models_first_and_examples_last(generator):
+    entries = zoo.list(["named-bees", "named-rodent*"])
+    blocks = generator("gallery_page").model_page(entries)
+    assert [block for block in blocks if block.startswith("##")][:6] == [
+        *("## Models for your recordings", "### named-rodent-v2", "### named-rodent"),
+        *("## About the examples", "## Examples of named keypoints", "### named-bees"),
+    ]
+
+
+def test_a_new_model_gets_its_section_in_the_manual(add_entry, generator):
     result = {"metric": "keypoint_error", "unit": "px", "baselines": BASELINES}
     add_entry(result | {"value": 1.25}, result | {"value": 2.75, "protocol": "second"})
-    model_page = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))["model_page"]
+    model_page = generator("gallery_page").model_page
     text = "\n".join(model_page(zoo.list(["new-flies", "fomm-vox"])))
     assert "| 3 named keypoints |" in text
-    assert "| flies | 1.25 | 6.5 (ridge pixels) | keypoint error, px ↓ |" in text
     for fact in (
         *("## new-flies", "`head`, `left`, `right`", "needs `--crop`", "Data: flies; CC0"),
         *("of named keypoints", "weights: mit", "| **this model** | **1.25** | **2.75** |"),
@@ -118,14 +181,3 @@ def test_a_new_model_gets_its_section_in_the_manual(add_entry):
     ):
         assert fact in text
     assert "fomm-vox" not in text
-
-
-def test_info_gives_the_row_of_a_method_in_the_manual_with_its_command(capsys):
-    page = (ROOT / "docs/results/papers.md").read_text("utf-8")
-    rows = re.findall(r"^\| [^|]+ \| `(\w+)` \| ([\d.]+) \(\d+\D\d+\) \|", page, re.M)
-    assert len(rows) > 10
-    for config, score in rows:
-        assert main(["info", config.replace("_", "-")]) == 0
-        text = capsys.readouterr().out
-        assert f"signers, its own encoder: {float(score):g} %" in text
-        assert f"keypoint-zoo compare {config} --data signers.py --minutes 10" in text

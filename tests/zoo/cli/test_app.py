@@ -97,9 +97,9 @@ def test_list_is_the_index(ask, answer):
     code, out, err = ask("list", "fomm-v*", "imm-*", "--exclude", "*flow*", "--dataset", "vox*")
     assert (code, err) == (0, "")
     assert out.splitlines() == [
-        "name          task             dataset    weights  licence  result",
-        "fomm-vox      motion-transfer  voxceleb1  none",
-        "fomm-vox-adv  motion-transfer  voxceleb1  none",
+        "name          method  kind   task             dataset    weights",
+        "fomm-vox      fomm    paper  motion-transfer  voxceleb1  authors'",
+        "fomm-vox-adv  fomm    paper  motion-transfer  voxceleb1  authors'",
     ]
 
 
@@ -116,6 +116,7 @@ def test_every_filter_is_that_of_the_function(answer):
         (("--task", "forecasting"), {"task": "forecasting"}),
         (("--task", "f*", "--task", "pose*"), {"task": ["f*", "pose*"]}),
         (("--architecture", "*/motion_transfer"), {"architecture": "*/motion_transfer"}),
+        (("--method", "fomm", "--method", "t*"), {"method": ["fomm", "t*"]}),
         (("--dataset", "puppets"), {"dataset": "puppets"}),
         (("--license", "*"), {"license": "*"}),
         (("--cached",), {"cached": True}),
@@ -124,17 +125,13 @@ def test_every_filter_is_that_of_the_function(answer):
         assert [row["name"] for row in answer("list", *words)] == zoo.names(**filters)
 
 
-def test_results_are_listed(ask, demo, monkeypatch):
+def test_a_name_cannot_control_the_terminal(ask, demo, monkeypatch):
     row = {"task": "keypoint-detection", "architecture": "pipelines/x", "dataset": "d"}
-    entry = zoo.Entry(
-        name="x-\x1b[31mred", **row, summary="", license="mit", weights="bundled",
-        results=({"protocol": "regression", "value": 3.4567, "unit": "% of image"},),
-    )  # fmt: skip
+    entry = zoo.Entry(name="x-\x1b[31mred", **row, summary="", license="mit", weights="bundled")
     monkeypatch.setattr(listing, "list_entries", lambda *args, **options: [entry])
     _, out, _ = ask("list", "x-*")
     cells = re.split(r"  +", out.splitlines()[1])
-    assert cells[0] == "x- [31mred"  # nothing that a terminal would obey
-    assert cells[3:] == ["bundled", "mit", "regression 3.457 % of image"]
+    assert cells == ["x- [31mred", "keypoint-detection", "d", "bundled", "mit"]
 
 
 def test_nothing_found_is_said(ask):
@@ -149,7 +146,7 @@ def test_a_table_is_cut_on_a_terminal_only(ask, monkeypatch):
     assert max(map(len, ask("list", "fomm-vox")[1].splitlines())) > 40
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True, raising=False)
     _, out, _ = ask("list", "fomm-vox")
-    assert out.splitlines() == ["name      task             dat", "fomm-vox  motion-transfer  vox"]
+    assert out.splitlines() == ["name      method  kind   task ", "fomm-vox  fomm    paper  motio"]
 
 
 def test_listing_imports_nothing_heavy():
