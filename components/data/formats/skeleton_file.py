@@ -28,9 +28,11 @@ def read_skeleton(file: Path) -> Skeleton:
     try:
         return [(str(a), str(b)) for a, b in json.loads(read_text(file))]
     except (TypeError, ValueError) as error:
+        is_syntax = isinstance(error, json.JSONDecodeError)
+        reason = f" It is no valid JSON: {error}." if is_syntax else ""
         raise ValueError(
             f"'{file}' is not a list of pairs of names, such as "
-            '[["nose", "tail"]]. Correct or delete it.'
+            f'[["nose", "tail"]].{reason} Correct or delete it.'
         ) from error
 
 
