@@ -7,7 +7,7 @@ poses of other individuals, in the same view and crop; their images are not need
 --cfg-options data.train.root=CLIPS data.prior.source=poses.csv data.prior.size=640,480
 The size is that of the poses' images. Names, sides and limbs come from the poses, and
 data.prior.skeleton=FILE names other limbs. With data/labelled, it is also scored.
-It downloads DINOv2-small once (88 MB, Apache-2.0), and takes under 15 minutes on one core.
+It downloads DINOv2-small once (88 MB, Apache-2.0), and takes about 15 minutes on a slow core.
 Differences from the paper:
 - The encoder is a small head on frozen features. It gives points, not a skeleton image, and seeks
   each of them near its usual place in the poses. So there is no regressor to train first.
