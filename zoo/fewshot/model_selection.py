@@ -24,6 +24,7 @@ from zoo.fewshot.head_training import feature_cache
 from zoo.fewshot.label_table import is_filmed, normalize
 from zoo.fewshot.plan import Runs
 from zoo.fewshot.recipe import FEATURES
+from zoo.fewshot.settings import compares_bottlenecks
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
 BOTTLENECK_PENALTY = 1.08  # on the error with another than the recipe's, which is usually better
@@ -93,7 +94,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     chain.
     """
     plan = assembler.plan
-    choices = list_choices(plan)
+    choices = list_choices(plan, compares_bottlenecks(assembler.out))
     landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
     cache = feature_cache(plan)
     for run in plan.tested_runs:
@@ -122,7 +123,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     return Validation(stage, by_choice[small], None if large is None else by_choice[large])
 
 
-def list_choices(plan: Runs) -> list[EnsembleConfig]:
+def list_choices(plan: Runs, with_bottlenecks: bool) -> list[EnsembleConfig]:
     """Return the ways of combining the networks that the recipe leaves open."""
     recipe = plan.recipe
     given = recipe.model.get("feature_weight")
@@ -131,7 +132,8 @@ def list_choices(plan: Runs) -> list[EnsembleConfig]:
     has_prior = bool(recipe.model.get("prior"))
     priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
     choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
-    if "bottleneck" in recipe.chosen or "model.bottleneck" in recipe.derived:
+    is_fixed = "bottleneck" in recipe.chosen or "model.bottleneck" in recipe.derived
+    if is_fixed or not with_bottlenecks:
         return choices
     mixes = [each for each in choices if each.feature_weight]
     return choices + [replace(each, pixel_bottleneck=True) for each in mixes]

@@ -29,6 +29,7 @@ from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
+BOTTLENECKS_KEY = "compares_bottlenecks"
 # Files in the folder of the trials which show that a part's training is beyond change.
 FINISHED = {
     PIXELS: (f"*/{PSEUDO_LABELS_FILE}",),
@@ -83,7 +84,8 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     settings["labels"] = digest_labels(store)
     settings[PRECISION_KEY] = requested_precision()
-    stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
+    settings[BOTTLENECKS_KEY] = compares_bottlenecks(out)
+    stored = _read(out) or None
     finished = _finished_parts(out)
     if stored is not None and has_begun(out):
         if stored["init"] != has_init:
@@ -122,12 +124,18 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
 
 def choose_precision(out: Path) -> str:
     """Return the precision of the frozen backbone: that in which a folder began, if it has."""
-    file = out / SETTINGS_FILE
-    begun = None
-    if has_begun(out):
-        stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else {}
-        begun = stored.get(PRECISION_KEY, EXACT)
+    begun = _read(out).get(PRECISION_KEY, EXACT) if has_begun(out) else None
     return select_precision(select_device(), begun)
+
+
+def compares_bottlenecks(out: Path) -> bool:
+    """Return whether validation may choose the bottleneck; a folder of 0.6.0 keeps its model."""
+    return bool(_read(out).get(BOTTLENECKS_KEY, not has_begun(out)))
+
+
+def _read(out: Path) -> dict[str, Any]:
+    file = out / SETTINGS_FILE
+    return json.loads(file.read_text(encoding="utf-8")) if file.is_file() else {}
 
 
 def has_begun(out: Path) -> bool:

@@ -5,14 +5,17 @@ import json
 import numpy as np
 import pytest
 import torch
+from torch import nn
 
 import zoo
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
+from components.encoders.pretrained_unet import PretrainedUNet
 from components.layers.networks.int8_unet import Int8UNet
 from components.ops.image.probe_image import make_probe_image
 from registry.runtime.int8 import has_int8_kernels
 from zoo.cli import main
+from zoo.inference.chain.backend import lower_precision
 from zoo.inference.predictor import Predictor
 from zoo.recordings.recording import VideoRecording
 
@@ -55,6 +58,17 @@ def test_a_trained_unet_is_close_and_images_that_leave_its_range_are_exact(model
     assert model.encoder.in_precision("int8") is None
     monkeypatch.setattr("components.encoders.light_unet.MAX_LOGIT_ERROR", 100)
     torch.testing.assert_close(model.encoder.in_precision("int8")(images).maps, exact)
+
+
+def test_a_detector_is_not_quantized():
+    def make_network():
+        return PretrainedUNet(num_landmarks=2, weights="random", layers=(0, 1), widths=(8, 12))
+
+    model = nn.ModuleDict({"encoder": make_network(), "instance_detector": make_network()}).eval()
+    fast, precision = lower_precision(model, ("int8",), is_long=False)
+    assert precision == "int8"
+    assert fast.encoder is not model.encoder
+    assert fast.instance_detector is model.instance_detector
 
 
 @pytest.mark.slow

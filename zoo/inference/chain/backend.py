@@ -21,7 +21,7 @@ from torch.nn.utils import fuse_conv_bn_eval
 
 from components.layers.networks.light_unet import LightUNet
 from registry.runtime.onnx_runtime import import_onnxruntime
-from registry.runtime.precision import EXACT, convert_network, replace_modules, with_forward
+from registry.runtime.precision import EXACT, INT8, convert_network, replace_modules, with_forward
 from registry.runtime.progress import write_line
 from zoo.inference.chain.onnx_graph import to_onnx
 
@@ -47,13 +47,13 @@ def lower_precision(
         precisions: from ``list_precisions``; the first that suits any of its networks is taken.
         is_long: whether the work has `MIN_PASSES`. If not, its light U-Nets stay as they are.
     """
-    # A detector sees one frame at a time, which is too little work for a light U-Net in int8.
+    # In int8, a detector gains little on single frames, and its small errors tip thresholds.
     detector = getattr(model, "instance_detector", None)
     in_detector = set(detector.modules()) if isinstance(detector, nn.Module) else set()
 
     def convert(precision: str, module: nn.Module) -> nn.Module | None:
         is_light = any(isinstance(child, LightUNet) for child in module.children())
-        if is_light and (not is_long or module in in_detector):
+        if (is_light and not is_long) or (precision == INT8 and module in in_detector):
             return None
         return convert_network(module, precision)
 
