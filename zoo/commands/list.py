@@ -61,6 +61,8 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
             from registry.config.locations import SHIPPED_CONFIG_DIR  # lazy: imports mmengine
 
             notice(f"This lists models. The configs that train takes are in {SHIPPED_CONFIG_DIR}")
+        for name in all_methods().keys() & set(pattern):
+            notice(f"{name} is a method: keypoint-zoo list --method {name}")
         if filters.get("method"):
             notice(f"The methods are {', '.join(all_methods())}.")
         return CommandResult([], ())

@@ -137,6 +137,8 @@ def test_a_name_cannot_control_the_terminal(ask, demo, monkeypatch):
 def test_nothing_found_is_said(ask):
     assert ask("list", "nothing*") == (0, "", "no entry matches\n")
     assert ask("list", "nothing*", "--json")[1] == "[]\n"
+    assert ask("list", "fomm")[2].endswith(": keypoint-zoo list --method fomm\n")
+    assert "keypointgan, factorized, fomm" in ask("list", "--method", "none")[2]
     folder = ask("list", "configs")[2].rpartition(" are in ")[2].strip()
     assert Path(folder, "imm_puppets.py").is_file()
 
