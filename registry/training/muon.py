@@ -11,7 +11,6 @@ from torch import Tensor
 # Newton-Schulz iteration: a s + b s^3 + c s^5 drives the singular values s towards 1.
 NS_COEFFICIENTS = (3.4445, -4.775, 2.0315)
 NS_STEPS = (2, 3)  # five in a row would amplify the rounding errors of TF32 too much
-CPU_NS_STEPS = (5,)
 
 
 class Muon(torch.optim.Adam):
@@ -73,7 +72,7 @@ def orthogonalize(matrix: Tensor) -> Tensor:
 def orthogonalize_all(matrices: list[Tensor]) -> list[Tensor]:
     """Return :func:`orthogonalize` of matrices that have the same number of rows."""
     matrices = [x / (torch.linalg.vector_norm(x) + 1e-7) for x in matrices]
-    for num_steps in CPU_NS_STEPS if matrices[0].is_cpu else NS_STEPS:
+    for num_steps in NS_STEPS:
         factors = _newton_schulz_factor(torch.stack([x @ x.T for x in matrices]), num_steps)
         matrices = [factor @ x for factor, x in zip(factors, matrices)]
     return matrices

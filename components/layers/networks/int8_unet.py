@@ -39,7 +39,7 @@ class Int8UNet:
             steps[index] = steps[index].maximum(_step(before[-2]))
         pixel_step = steps[0].new_full((net.first[0].in_channels,), 2 / MAX_ACTIVATION)
         [self.first] = _convert(net.first, pixel_step, steps[0], MID_GRAY - MAX_ACTIVATION / 2)
-        self.down = [_convert(down, *steps[i : i + 2]) for i, down in enumerate(net.down)]
+        self.down = [_convert(down, steps[i], steps[i + 1]) for i, down in enumerate(net.down)]
         self.up = []
         step = steps.pop()
         for before, after in zip(reversed(net.before), reversed(net.after)):
