@@ -15,7 +15,7 @@ from typing import Any
 
 # Optional attributes that roles have gained after 0.5.0. A class that uses such a name itself gets
 # no default for it, so read them with getattr and a default.
-LATER_DEFAULTS = frozenset({"differentiable", "hole", "prepare"})
+LATER_DEFAULTS = frozenset({"differentiable", "hole", "in_precision", "prepare"})
 # In bytecode, one of these precedes the name of an object's own member.
 _BEFORE_MEMBER = ("self", "add_module", "register_buffer", "register_parameter")
 _VAGUE_TYPES = ("Any", "object")

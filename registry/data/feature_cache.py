@@ -30,6 +30,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from registry._compat.pickles import fills_old_pickles
 from registry.errors import format_error
 from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT
@@ -62,6 +63,7 @@ def use_feature_cache(cache: FeatureCache | None) -> Iterator[None]:
         _active.reset(token)
 
 
+@fills_old_pickles(networks=lambda _: {})
 class FeatureCache:
     """Reads features from the disk, and computes and writes those that are missing.
 
@@ -78,6 +80,10 @@ class FeatureCache:
         enabled: if false, the features are computed at every use.
         networks: by key, the copies of networks in that precision; None for one that has none.
     """
+
+    # for pickles of earlier releases
+    precision = EXACT
+    _was_used = False
 
     def __init__(
         self,

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 import torch
 from torch import nn
 
+from registry._compat.members import call_optional, find_method
 from registry.runtime.device import fast_bfloat16
 from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.progress import write_line
@@ -99,13 +100,12 @@ def _supports(device: torch.device, name: str) -> bool:
 
 def convert_network(network: nn.Module, precision: str) -> nn.Module | None:
     """Return the copy that a network in evaluation mode offers for a lower precision, or None."""
-    convert = getattr(network, "in_precision", None)
-    if precision == EXACT or not callable(convert) or network.training:
+    if precision == EXACT or network.training or not find_method(network, "in_precision", 1):
         return None
     if any(parameter.dtype != torch.float32 for parameter in network.parameters()):
         return None
-    converted: nn.Module | None = convert(precision)
-    return converted
+    converted = call_optional(network, "in_precision", "precision", precision)
+    return converted if isinstance(converted, nn.Module) else None
 
 
 def replace_modules(model: Module, replace: Callable[[nn.Module], nn.Module | None]) -> Module:

@@ -184,7 +184,7 @@ class Predictor:
         look_ahead: bool = False,
         detect: bool = True,
         sample: Callable[[int], list[Frame]] | None = None,
-        precisions: tuple[str, ...] = (EXACT,),
+        precisions: tuple[str, ...] = (),
     ) -> Chain:
         """Return the stages that find the poses in frames.
 
@@ -196,8 +196,10 @@ class Predictor:
             detect: whether to use the model's detector, if it has one; not for crops.
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
-            precisions: those that its networks may use, if the recording is long enough.
+            precisions: those that its networks may use, if the recording is long enough. By
+                default, they compute as the model does.
         """
+        precisions = precisions or (BFLOAT16 if self.amp else EXACT,)
         amp = self.amp and precisions == (BFLOAT16,)
         model, precision = (self.model, BFLOAT16) if amp else self._convert(precisions, num_frames)
         decodes = look_ahead and model.decode_over_time
@@ -251,7 +253,8 @@ class Predictor:
             )
         begun = read_precision((resume_files or {}).values())
         device = next(self.model.parameters()).device
-        precisions = (BFLOAT16,) if self.amp and not begun else list_precisions(device, begun)
+        amp = self.amp and begun in (None, BFLOAT16)
+        precisions = (BFLOAT16,) if amp else list_precisions(device, begun)
         searches = self._make_searches(recording, is_video, precisions)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:

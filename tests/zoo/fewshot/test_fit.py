@@ -15,6 +15,7 @@ from components.data.media.video_writer import write_video
 from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import FrameStore
 from components.losses.annotated import Annotated
+from components.ops.stats.calibration import TOLERANCE
 from registry.build import build, build_model
 from registry.config.files import find_config
 from registry.config.loader import load_config
@@ -434,8 +435,11 @@ def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
     assert fitted.method_errors.keys() == {"heatmaps", "small"}
     torch.testing.assert_close(large.encoder.state_dict(), small.encoder.state_dict())
     store = FrameStore(fitted.folder.with_name("set"), 64)
-    _, scores = predict_keypoints(large, [store.image(0, t) for t in range(0, 60, 10)])
-    assert scores.max() < 0.5  # after two steps, it does not claim to be right
+    labels = AnnotationSession(fitted.folder.with_name("set")).points
+    xy, scores = predict_keypoints(large, [store.image(*frame) for frame in labels])
+    is_right = np.linalg.norm(xy - np.stack(list(labels.values())), axis=-1) < TOLERANCE
+    # after two steps, it claims to be right no more often than it is
+    assert scores.mean() < min(is_right.mean() + 0.2, 0.7)
 
 
 @pytest.mark.exhaustive

@@ -129,7 +129,9 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
 ):
     def run(resume_files=None, **options):
         predictor = Predictor(model, "model", batch_size=4, **options)
-        tracks = predictor.run(VideoRecording(clip, model.preprocess), "clip", resume_files).tracks
+        recording = VideoRecording(clip, model.preprocess)
+        with zoo.use_precision("float32"):
+            tracks = predictor.run(recording, "clip", resume_files).tracks
         net = predictor.make_chain(LENGTH).pose.model.encoder.net
         return tracks, isinstance(net.forward, OnnxUNet)
 

@@ -7,13 +7,13 @@ from the config that sleap-nn proposes.
 
 from __future__ import annotations
 
+import csv
 import time
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import sleap_io
-import torch
 from labelled_task import Split, make_parser, read_split
 from sleap_nn.config_generator import ConfigGenerator
 from sleap_nn.legacy_predict import run_inference
@@ -74,6 +74,12 @@ def predict(run: Path, test: Split) -> Any:
     return found
 
 
+def count_epochs(run: Path) -> int:
+    """Return how many epochs a run has finished, with those of the run that it resumed."""
+    with (run / "training_log.csv").open(encoding="utf-8", newline="") as stream:
+        return 1 + max(int(row["epoch"]) for row in csv.DictReader(stream))
+
+
 def main() -> None:
     parser = make_parser(__doc__)
     parser.add_argument("--minutes", type=float, default=120, help="the limit of CPU time")
@@ -90,7 +96,7 @@ def main() -> None:
         duration = (time.process_time() - start) / 60
         minutes += duration
         config.trainer_config.resume_ckpt_path = str(run / "last.ckpt")
-        done = torch.load(run / "last.ckpt", weights_only=False)["epoch"] + 1
+        done = count_epochs(run)
         error = test.describe_error(predict(run, test))
         print(f"after {done} epochs and {minutes:.1f} CPU minutes: {error}", flush=True)
         if done < epochs or minutes + duration > args.minutes:
