@@ -78,16 +78,22 @@ def list_precisions(device: torch.device, begun: str | None = None) -> tuple[str
     requested = _requested.get()
     name = begun or requested
     if name == AUTO:
-        # AMX multiplies so fast that quantizing would take longer than it saves.
-        has_amx = torch.cpu._is_amx_tile_supported()
-        order = (BFLOAT16, INT8, EXACT) if has_amx else (INT8, BFLOAT16, EXACT)
-        return tuple(each for each in order if _supports(device, each))
+        return tuple(each for each in _by_speed() if _supports(device, each))
     if not _supports(device, name):
         write_line(f"this device cannot compute in {name}, so frozen networks run in {EXACT}.")
         return (EXACT,)
     if requested not in (AUTO, name):
         write_line(f"this work began in {name} and ends in it. For {requested}, use a new folder.")
     return (name,)
+
+
+def _by_speed() -> tuple[str, ...]:
+    """Return the precisions that can be faster than float32 on this machine, and then that one."""
+    if torch.cpu._is_amx_tile_supported():  # quantizing would take longer than it saves
+        return BFLOAT16, INT8, EXACT
+    if torch.cpu._is_avx512_supported() and not torch.cpu._is_vnni_supported():
+        return BFLOAT16, EXACT  # DINOv2 takes a fifth longer in int8 there
+    return INT8, BFLOAT16, EXACT
 
 
 def _supports(device: torch.device, name: str) -> bool:

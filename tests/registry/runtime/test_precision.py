@@ -22,10 +22,12 @@ CPU = torch.device("cpu")
 WIDE_BACKBONE = dict(discovery.BACKBONE, name="torchvision:resnet18", layers=(1,), input_size=32)
 
 
-def pretend(monkeypatch, int8=False, bfloat16=False, amx=False):
+def pretend(monkeypatch, int8=False, bfloat16=False, amx=False, avx512=False, vnni=False):
     monkeypatch.setattr(precision, "has_int8_kernels", lambda: int8)
     monkeypatch.setattr(precision, "fast_bfloat16", lambda device, backward: bfloat16)
     monkeypatch.setattr(torch.cpu, "_is_amx_tile_supported", lambda: amx)
+    monkeypatch.setattr(torch.cpu, "_is_avx512_supported", lambda: avx512)
+    monkeypatch.setattr(torch.cpu, "_is_vnni_supported", lambda: vnni)
 
 
 @pytest.mark.parametrize(
@@ -33,7 +35,8 @@ def pretend(monkeypatch, int8=False, bfloat16=False, amx=False):
     [
         ("cpu", {}, "float32"),
         ("cpu", {"int8": True}, "int8"),
-        ("cpu", {"int8": True, "bfloat16": True}, "int8"),
+        ("cpu", {"int8": True, "avx512": True}, "float32"),
+        ("cpu", {"int8": True, "bfloat16": True, "avx512": True, "vnni": True}, "int8"),
         ("cpu", {"int8": True, "bfloat16": True, "amx": True}, "bfloat16"),
         ("cuda", {"int8": True, "bfloat16": True}, "bfloat16"),
         ("mps", {"int8": True}, "float32"),

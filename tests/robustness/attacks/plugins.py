@@ -57,7 +57,7 @@ class Net(nn.Module):
 INIT = "        self.conv = nn.Conv2d(3, out_channels, 8, 8)"
 RETURN = "        return Encoding(maps=self.conv(image))"
 LOOK = {
-    "list": (["list"], "factorized-puppets"),
+    "list": (["list"], "named-rodent-v2"),
     "components": (["components"], "compositors"),
     "components encoders": (["components", "encoders"], "encoders/unet"),
     "info": (["info", "factorized-puppets"], "parameters"),
