@@ -123,12 +123,7 @@ class Pretrained(BackboneEncoder):
         """Compute features in the precision of a cache; only a missing entry converts anything."""
         if cache.precision == EXACT or image.dtype != torch.float32:
             return self._features(image)
-        if not image.is_cpu:  # there, a copy costs less than the key
-            return (self.in_precision(cache.precision) or self)._features(image)
-        key = self._key()
-        if key not in cache.networks:
-            cache.networks[key] = self.in_precision(cache.precision)
-        return (cache.networks[key] or self)._features(image)
+        return (self.in_precision(cache.precision) or self)._features(image)
 
     def _key(self) -> str:
         """Return the hash of weights and settings; it is computed again if a tensor has changed."""

@@ -24,13 +24,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 
-from registry._compat.pickles import fills_old_pickles
 from registry.errors import format_error
 from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT
@@ -63,7 +61,6 @@ def use_feature_cache(cache: FeatureCache | None) -> Iterator[None]:
         _active.reset(token)
 
 
-@fills_old_pickles(networks=lambda _: {})
 class FeatureCache:
     """Reads features from the disk, and computes and writes those that are missing.
 
@@ -78,7 +75,6 @@ class FeatureCache:
 
     Attributes:
         enabled: if false, the features are computed at every use.
-        networks: by key, the copies of networks in that precision; None for one that has none.
     """
 
     # for pickles of earlier releases
@@ -93,7 +89,6 @@ class FeatureCache:
     ) -> None:
         self.precision = precision
         self._was_used = False
-        self.networks: dict[str, Any] = {}
         self.folder = cache_folder()
         self.count_images, self.say = count_images, say
         self.announced, self.writable = False, True

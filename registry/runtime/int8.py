@@ -40,16 +40,19 @@ def quantize_weight(weight: Tensor) -> tuple[Tensor, Tensor]:
     return steps.round_().to(torch.int8).contiguous(), scale
 
 
-def to_uint8(x: Tensor, gain: Tensor | float, zero_point: Tensor | int = 0) -> Tensor:
+def to_uint8(
+    x: Tensor, gain: Tensor | float, zero_point: Tensor | int = 0, inplace: bool = False
+) -> Tensor:
     """Round ``gain * x + zero_point``, which must lie in [0, 255]; x is in float32.
 
-    torch's own cast from floats takes five times as long, and rounds down.
+    torch's own cast from floats takes longer, and rounds down. ``inplace`` overwrites x.
     """
     offset = zero_point + INTEGER_OFFSET
+    out = x if inplace else None
     if isinstance(gain, Tensor):
-        shifted = x.mul(gain).add_(offset)
+        shifted = torch.mul(x, gain, out=out).add_(offset)
     else:
-        shifted = x.new_tensor(offset).add(x, alpha=gain)
+        shifted = torch.add(x.new_tensor(offset), x, alpha=gain, out=out)
     return shifted.view(torch.int32).byte()
 
 
@@ -103,13 +106,13 @@ class Int8Conv:
             self.packed = (key, packed)
         return packed
 
-    def of_floats(self, x: Tensor) -> Tensor:
+    def of_floats(self, x: Tensor, inplace: bool = False) -> Tensor:
         """Convolve maps in float32, which are quantized by their common range."""
         low, high = map(float, x.movedim(1, -1).aminmax())
         step = max((max(high, 0) - min(low, 0)) / NUM_STEPS, MIN_SCALE)
         # Zero must stay exact, since most outputs of an activation function lie there.
         zero_point = round(-low / step) if low < 0 else 0
-        return self(to_uint8(x, 1 / step, zero_point), step, zero_point)
+        return self(to_uint8(x, 1 / step, zero_point, inplace), step, zero_point)
 
 
 class Int8Linear:
@@ -118,21 +121,26 @@ class Int8Linear:
     A layer that narrows quantizes each token by its own range: it follows a transformer's
     activation function, where a few tokens are far larger than the rest.
 
+    Args:
+        weight, bias: (D, C) and (D,), in float32.
+        inplace: overwrite the input. A second tensor of its size would not fit the CPU's cache.
+
     Shapes:
         (..., C) -> (..., D), in float32
     """
 
-    def __init__(self, layer: nn.Linear) -> None:
-        self.by_token = layer.in_features > layer.out_features
-        self.bias = None if layer.bias is None else layer.bias.detach()
-        self.conv = Int8Conv(layer.weight[..., None, None], None if self.by_token else self.bias)
+    def __init__(self, weight: Tensor, bias: Tensor | None, inplace: bool = False) -> None:
+        self.by_token = weight.shape[1] > weight.shape[0]
+        self.bias = None if bias is None else bias.detach()
+        self.inplace = inplace
+        self.conv = Int8Conv(weight[..., None, None], None if self.by_token else self.bias)
 
     def __call__(self, x: Tensor) -> Tensor:
         tokens = x.reshape(1, 1, -1, x.shape[-1])
         if self.by_token:
             products = self._by_token(tokens)
         else:
-            products = self.conv.of_floats(tokens.movedim(-1, 1)).movedim(1, -1)
+            products = self.conv.of_floats(tokens.movedim(-1, 1), self.inplace).movedim(1, -1)
         return products.reshape(*x.shape[:-1], -1)
 
     def _by_token(self, tokens: Tensor) -> Tensor:
@@ -140,9 +148,10 @@ class Int8Linear:
         high = tokens.amax(dim=-1, keepdim=True).clamp_min_(MIN_SCALE)
         gain = NUM_STEPS / (high - low)
         zero_point = (low * gain).neg_().round_()
-        steps = to_uint8(tokens, gain, zero_point)
+        steps = to_uint8(tokens, gain, zero_point, self.inplace)
         products = self.conv(steps.movedim(-1, 1)).movedim(1, -1)
-        products.addcmul_(zero_point, self.conv.weight_sums, value=-1).div_(gain)
+        products[0, 0].addmm_(zero_point[0, 0], self.conv.weight_sums[None], alpha=-1)
+        products.mul_(1 / gain)
         return products if self.bias is None else products.add_(self.bias)
 
 
@@ -161,7 +170,7 @@ def has_int8_kernels() -> bool:
         tokens = maps.movedim(1, -1)
         try:
             results = [
-                (Int8Linear(linear)(tokens), linear(tokens)),
+                (Int8Linear(linear.weight, None)(tokens), linear(tokens)),
                 (Int8Conv(conv.weight, None, conv).of_floats(maps), conv(maps)),
             ]
         except (AttributeError, RuntimeError):  # a build without oneDNN, or with other operators

@@ -91,8 +91,6 @@ def _by_speed() -> tuple[str, ...]:
     """Return the precisions that can be faster than float32 on this machine, and then that one."""
     if torch.cpu._is_amx_tile_supported():  # quantizing would take longer than it saves
         return BFLOAT16, INT8, EXACT
-    if torch.cpu._is_avx512_supported() and not torch.cpu._is_vnni_supported():
-        return BFLOAT16, EXACT  # DINOv2 takes a fifth longer in int8 there
     return INT8, BFLOAT16, EXACT
 
 

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
-from itertools import islice
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
 from components.data.formats.labels import Labels
-from components.data.formats.regions import Region, Regions, read_regions
+from components.data.formats.regions import Regions, read_regions
 from registry.build import build
 from registry.errors import ConfigError
-from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
@@ -27,17 +25,18 @@ from zoo.inference.chain.backend import MIN_FRAMES, MIN_PASSES, lower_precision
 from zoo.inference.chain.cuts import CutFinder
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
+from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
 from zoo.inference.chain.resume_file import read_precision
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
-from zoo.inference.chain.tracking import Tracking, is_continuous
+from zoo.inference.chain.tracking import Tracking
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
 from zoo.inference.diagnostics import Diagnostics, score_shown_keypoints
 from zoo.inference.identities import Followed, GivenIdentities
-from zoo.inference.people import PERSON, find_turn, noun_of
+from zoo.inference.people import PERSON, noun_of
 from zoo.inference.resume_keys import ResumeKeys
+from zoo.inference.search import Search, in_region, iter_estimates, with_shortcuts
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.part import to_part
@@ -57,20 +56,6 @@ class Prediction:
     needs_labels: bool  # the mean score is below the model's `min_mean_score`
     is_proofread: bool = False  # the tracks follow the identities of an earlier, proofread result
     precision: str = EXACT  # the lowest in which a network has computed
-
-
-@dataclass
-class _Search:
-    """The stages for one region of a recording, or for its whole frames, and what they noticed."""
-
-    chain: Chain
-    tracking: Tracking
-    diagnostics: Diagnostics
-    scores: list[Array] = field(default_factory=list)  # by clip, the mean of each kept instance
-
-    @property
-    def name(self) -> str:
-        return self.diagnostics.name
 
 
 class Predictor:
@@ -220,7 +205,7 @@ class Predictor:
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [])
         films_people = is_video and look_ahead and self.noun is PERSON
         chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
-        return _with_shortcuts(chain, is_video and look_ahead)
+        return with_shortcuts(chain, is_video and look_ahead)
 
     def make_tracking(self, chain: Chain, is_video: bool) -> Tracking:
         """Return the stage that follows a chain; only a video of several animals has a tracker."""
@@ -259,14 +244,16 @@ class Predictor:
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
             cut_finder = CutFinder()
-            iter_estimates = partial(self._iter_estimates, searches, recording, clip, cut_finder)
+            iter_from = partial(
+                iter_estimates, searches, self.check_min_score, recording, clip, cut_finder
+            )
             if resume_files:
                 file = self._resume_keys.make_file(
                     resume_files[clip], searches[0].chain, recording, clip
                 )
-                everywhere = file.collect(iter_estimates)
+                everywhere = file.collect(iter_from)
             else:
-                everywhere = Estimates.concatenate(iter_estimates(0))
+                everywhere = Estimates.concatenate(iter_from(0))
             release_freed_memory()  # of the threads, whose heaps the later stages cannot use
             length = len(everywhere.counts) // len(searches)
             predicted = recording.predicted_frames(length)
@@ -282,7 +269,7 @@ class Predictor:
             for search in searches:
                 estimates, thresholds = by_region.pop(0), self.model.predict_thresholds
                 estimates = estimates.select(find_present(estimates, thresholds, is_video))
-                self._check_estimates(search, recording, estimates, is_video)
+                search.check(recording, estimates, is_video)
                 tracking = replace(search.tracking, cuts=cuts)
                 identities, own = self._identities.track(
                     tracking, estimates, given, fps, search.chain.region, search.name
@@ -301,7 +288,7 @@ class Predictor:
                 followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
             points.append(columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1))
         tracks = self._make_tracks(recording, name, recording.merge_clips(points))
-        is_tracked = is_video or all(map(_keeps_identities, searches))
+        is_tracked = is_video or all(search.keeps_identities() for search in searches)
         tracks = replace(
             tracks,
             tracked=is_tracked,
@@ -321,7 +308,7 @@ class Predictor:
 
     def _make_searches(
         self, recording: Recording, is_video: bool, precisions: tuple[str, ...]
-    ) -> list[_Search]:
+    ) -> list[Search]:
         """Return the stages for each region; for the whole frame if there are none."""
         regions = None if recording.is_prepared else recording.regions  # a set has been cut
 
@@ -348,7 +335,7 @@ class Predictor:
                 f"{recording.path}: the {self.noun.many} seem {zoom:g} times as large as in "
                 "training."
             )
-        chains = [_in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
+        chains = [in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
         has_scenery = is_video and self.model.predict_thresholds.scenery_tolerance
         if has_scenery and whole.detection.is_top_down and (frames := sample(NUM_ZOOM_FRAMES)):
             chains = [chain.with_scenery(frames) for chain in chains]
@@ -359,28 +346,7 @@ class Predictor:
         zoom_each = whole.detection.is_top_down and not is_video and has_several_images
         describes = is_tracked and self._tracker.uses_appearance
         chains = [replace(chain, zoom_each=zoom_each, describes=describes) for chain in chains]
-        return [_Search(c, t, Diagnostics(c, recording)) for c, t in zip(chains, trackings)]
-
-    def _check_estimates(
-        self, search: _Search, recording: Recording, estimates: Estimates, is_video: bool
-    ) -> None:
-        """Say if no animal was found, and give up tracking in images that seem unrelated."""
-        name, tracking = search.name, search.tracking
-        if not len(estimates.scores):
-            write_line(f"{name}: no {self.noun.one} was found. If it shows one, it needs labels.")
-        is_whole = is_video and not recording.is_prepared and search.chain.region is None
-        if is_whole and (turn := find_turn(search.chain, estimates, recording.sample)):
-            write_line(
-                f"{name} seems to lie on its side: its people are upright only after a quarter "
-                f"turn {turn}. Unless they lie or bend over, turn the video and predict it again."
-            )
-        if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
-            search.tracking = replace(tracking, tracker=None)
-            if len(estimates.counts) > 1 and estimates.counts.max() > 1:
-                write_line(
-                    f"{name}: the {self.noun.many} are not tracked, since the images seem "
-                    "unrelated. If they are the frames of one recording, add --fps."
-                )
+        return [Search(c, t, Diagnostics(c, recording)) for c, t in zip(chains, trackings)]
 
     def _filter(
         self, tracks: Tracks, recording: Recording, is_video: bool
@@ -404,40 +370,6 @@ class Predictor:
         """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""
         if self.min_score and scores.size and np.isnan(scores).all():
             raise ConfigError("this model has no confidence scores. Leave out --min-score.")
-
-    def _iter_estimates(
-        self,
-        searches: Sequence[_Search],
-        recording: Recording,
-        clip: int,
-        cut_finder: CutFinder,
-        start: int,
-    ) -> Iterator[Estimates]:
-        """Yield the estimates of a clip, a few frames at a time, but for the first ``start``.
-
-        With regions, each region of a frame counts as a frame of the estimates.
-        """
-        chains = [search.chain for search in searches]
-        first = start // len(chains)
-        # A resumed run begins where a task does, so that it has the same keyframes.
-        if chains[0].detection.is_top_down and recording.size is not None:
-            first -= first % frames_per_task(chains, recording.size)
-        elif chains[0].flow_interval > 1:
-            first -= first % frames_per_task(chains, as_pair(self.preprocess.image_size))
-        frames: Iterator[Frame]
-        if chains[0].films_people:  # cuts are not stored, so a resumed run finds them again
-            frames = islice(cut_finder.watch(recording.iter_frames(clip, 0)), first, None)
-        else:
-            frames = recording.iter_frames(clip, first)
-        for steps in stream_together(chains, frames):
-            found = [each for frame in zip(*(step.estimates for step in steps)) for each in frame]
-            if new := found[max(start - first * len(chains), 0) :]:
-                estimates = Estimates.concatenate(new)
-                self.check_min_score(estimates.keypoint_scores)
-                yield estimates
-            for search, step in zip(searches, steps):
-                search.diagnostics.add(step, first)
-            first += len(steps[0].estimates)
 
     def _make_tracks(self, recording: Recording, name: str, points: Array) -> Tracks:
         """Return the tracks of points (T, N, K, 3), of which it blanks the unwanted in place."""
@@ -477,13 +409,6 @@ class Predictor:
             self._copies[key] = lower_precision(self.model, precisions, is_long=is_long)
         return self._copies[key]
 
-    def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:
-        """Return whether images have one size, and their animals move little between two."""
-        sizes = recording.frame_sizes(len(estimates.counts))
-        if sizes is None or np.ptp(sizes, axis=0).any():
-            return False
-        return is_continuous(estimates, self.model.predict_thresholds.max_sequence_step)
-
 
 def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
     if len(cuts) == 1:
@@ -494,42 +419,12 @@ def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
         )
 
 
-def _with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:
-    """Return a chain with a detector that, in a video, spares it where the animals allow."""
-    detection, pose = chain.detection, chain.pose
-    assert isinstance(detection, TopDown)
-    is_single = detection.num_individuals == 1
-    can_follow = detection.detector.resolves_contacts and pose.takes_guides
-    return replace(
-        chain,
-        use_keyframes=looks_ahead and pose.num_peaks > 1 and is_single,
-        follows=looks_ahead and can_follow and not is_single,
-    )
-
-
-def _in_region(chain: Chain, region: Region, is_video: bool) -> Chain:
-    """Return a chain that sees only a region, and keeps at most its number of animals."""
-    if not isinstance(chain.detection, TopDown):
-        return replace(chain, region=region)
-    detection = replace(chain.detection, given_count=region.animals)
-    return _with_shortcuts(replace(chain, detection=detection, region=region), is_video)
-
-
 def _sizes(recording: Recording, length: int) -> Array | None:
     """Return width and height (length, 2) of the frames that were predicted; None if unknown."""
     if (predicted := recording.predicted_frames(length)) is None:
         return recording.frame_sizes(length)
     sizes = recording.frame_sizes(int(predicted[-1]) + 1)
     return None if sizes is None else sizes[predicted]
-
-
-def _keeps_identities(search: _Search) -> bool:
-    """Return whether an individual is the same animal in all images."""
-    region = search.chain.region
-    is_alone = not search.chain.detection.is_top_down or (
-        region is not None and region.animals == 1
-    )
-    return is_alone or search.tracking.tracker is not None
 
 
 def _renumber(moment: PossibleIdSwitch, predicted: Array | None, first: int) -> PossibleIdSwitch:

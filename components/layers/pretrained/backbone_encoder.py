@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.pretrained.backbone import describe_backbone
-from components.layers.pretrained.low_precision import convert_backbone
+from components.layers.pretrained.low_precision import LastConversion
 from registry.runtime.precision import replace_modules
 
 
@@ -43,8 +43,9 @@ class BackboneEncoder(nn.Module):
         return describe_backbone(arguments["name"], arguments["weights"])
 
     def _convert_backbone(self, precision: str, size: Sequence[int]) -> Any:
-        """Return a copy with the backbone of :func:`convert_backbone`, or None."""
-        converted = convert_backbone(self.backbone, precision, size)
+        """Return a copy with the backbone of ``convert_backbone``, or None."""
+        convert = vars(self).setdefault("_last_conversion", LastConversion())
+        converted = convert(self.backbone, precision, size)
         if converted is None:
             return None
         return replace_modules(self, lambda module: converted if module is self.backbone else None)

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.pretrained.int8_block import is_plain_block, quantize_block
 from components.ops.image.probe_image import make_probe_image, relative_error
 from registry.runtime.int8 import Int8Conv, Int8Linear
 from registry.runtime.precision import BFLOAT16, replace_modules, with_forward
@@ -16,7 +18,30 @@ from registry.runtime.progress import write_line
 
 MIN_INPUTS = 256  # summed for one output; with fewer, quantizing takes the time that it saves
 MIN_CONV_CHANNELS = 32  # keeps the layer on the pixels exact
-MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.08
+MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.05
+
+
+class LastConversion:
+    """Keeps the result of :func:`convert_backbone` for as long as its arguments do not change."""
+
+    def __init__(self) -> None:
+        self._last: tuple[Any, nn.Module | None] = (None, None)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return LastConversion, ()  # packed weights can be neither pickled nor copied
+
+    def __call__(
+        self, backbone: nn.Module, precision: str, size: Sequence[int]
+    ) -> nn.Module | None:
+        tensors = backbone.state_dict().values()
+        if any(tensor.is_inference() for tensor in tensors):  # these do not count their changes
+            return convert_backbone(backbone, precision, size)
+        key = (precision, tuple(size), [(each.data_ptr(), each._version) for each in tensors])
+        last_key, converted = self._last
+        if key != last_key:
+            converted = convert_backbone(backbone, precision, size)
+            self._last = (key, converted)
+        return converted
 
 
 @torch.no_grad()
@@ -36,9 +61,10 @@ def convert_backbone(backbone: nn.Module, precision: str, size: Sequence[int]) -
     if precision == BFLOAT16:
         cast = replace_modules(backbone, _cast_layer)
         return with_forward(backbone, lambda images: _run_in_bfloat16(cast, images))
-    quantized = replace_modules(backbone, _quantize_layer)
     image = 4 * make_probe_image(size) - 2  # the range of normalised images
-    error = max(map(relative_error, quantized(image), backbone(image)))
+    expected, input_ranges = _observe(backbone, image)
+    quantized = replace_modules(backbone, partial(_quantize_layer, input_ranges))
+    error = max(map(relative_error, quantized(image), expected))
     if not error <= MAX_FEATURE_ERROR:
         write_line(f"a backbone stays in float32, since int8 changes its features by {error:.0%}.")
         return None
@@ -65,11 +91,28 @@ def _cast_layer(layer: nn.Module) -> nn.Module | None:
     return with_forward(layer, partial(F.linear, weight=layer.weight.bfloat16(), bias=layer.bias))
 
 
-def _quantize_layer(layer: nn.Module) -> nn.Module | None:
+def _observe(backbone: nn.Module, image: Tensor) -> tuple[list[Tensor], dict[nn.Module, Tensor]]:
+    """Return the maps of an image, and the largest magnitudes (C,) that each linear layer got."""
+    ranges: dict[nn.Module, Tensor] = {}
+
+    def record(layer: nn.Module, x: Tensor) -> Tensor:
+        ranges[layer] = x.reshape(-1, x.shape[-1]).abs().amax(dim=0)
+        output: Tensor = layer(x)
+        return output
+
+    def watch(layer: nn.Module) -> nn.Module | None:
+        return with_forward(layer, partial(record, layer)) if type(layer) is nn.Linear else None
+
+    return replace_modules(backbone, watch)(image), ranges
+
+
+def _quantize_layer(input_ranges: dict[nn.Module, Tensor], layer: Any) -> nn.Module | None:
+    if is_plain_block(layer) and _is_wide(layer.attn.qkv) and layer.attn.qkv in input_ranges:
+        return quantize_block(layer, input_ranges)
     if not _is_wide(layer):
         return None
     if isinstance(layer, nn.Linear):
-        return with_forward(layer, Int8Linear(layer))
+        return with_forward(layer, Int8Linear(layer.weight, layer.bias))
     assert isinstance(layer, nn.Conv2d)
     return with_forward(layer, Int8Conv(layer.weight, layer.bias, layer).of_floats)
 

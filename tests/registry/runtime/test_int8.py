@@ -41,7 +41,7 @@ def test_two_neighbouring_products_fit_into_16_bits(channels):
 @pytest.mark.parametrize(("inputs", "outputs"), [(64, 128), (128, 64)])
 def test_a_linear_layer_takes_any_number_of_tokens(inputs, outputs):
     layer = nn.Linear(inputs, outputs)
-    quantized = Int8Linear(layer)
+    quantized = Int8Linear(layer.weight, layer.bias)
     for shape in (1, 17), (3, 40), (1, 17):
         tokens = torch.randn(*shape, inputs)
         assert error(quantized(tokens), layer(tokens)) < 0.03
@@ -52,7 +52,7 @@ def test_one_large_token_does_not_blur_the_others_in_a_layer_that_narrows():
     layer = nn.Linear(128, 32)
     tokens = torch.randn(1, 9, 128)
     tokens[0, 0] *= 1000
-    assert error(Int8Linear(layer)(tokens)[0, 1:], layer(tokens)[0, 1:]) < 0.03
+    assert error(Int8Linear(layer.weight, layer.bias)(tokens)[0, 1:], layer(tokens)[0, 1:]) < 0.03
 
 
 @needs_kernels
@@ -73,7 +73,7 @@ def test_weights_are_packed_once_for_the_shape_of_their_input(monkeypatch):
         return pack(*arguments)
 
     monkeypatch.setattr(torch.ops.onednn, "qconv_prepack", record)
-    quantized = Int8Linear(nn.Linear(64, 128))
+    quantized = Int8Linear(torch.randn(128, 64), None)
     for length in 257, 257, 101:
         quantized(torch.randn(1, length, 64))
     assert shapes == [(1, 64, 1, 257), (1, 64, 1, 101)]

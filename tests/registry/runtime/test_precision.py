@@ -1,10 +1,13 @@
 """Which precision some work gets, and that a run and its cache keep theirs."""
 
 import json
+import pickle
 
 import pytest
 import torch
+from timm.models.vision_transformer import VisionTransformer
 
+from components.layers.pretrained.low_precision import convert_backbone
 from registry.build import build
 from registry.config.loader import load_config
 from registry.data.feature_cache import FeatureCache, use_feature_cache
@@ -22,12 +25,19 @@ CPU = torch.device("cpu")
 WIDE_BACKBONE = dict(discovery.BACKBONE, name="torchvision:resnet18", layers=(1,), input_size=32)
 
 
-def pretend(monkeypatch, int8=False, bfloat16=False, amx=False, avx512=False, vnni=False):
+class Tokens(torch.nn.Module):
+    def __init__(self, model):
+        super().__init__()
+        self.model = model
+
+    def forward(self, images):
+        return [self.model.forward_features(images)]
+
+
+def pretend(monkeypatch, int8=False, bfloat16=False, amx=False):
     monkeypatch.setattr(precision, "has_int8_kernels", lambda: int8)
     monkeypatch.setattr(precision, "fast_bfloat16", lambda device, backward: bfloat16)
     monkeypatch.setattr(torch.cpu, "_is_amx_tile_supported", lambda: amx)
-    monkeypatch.setattr(torch.cpu, "_is_avx512_supported", lambda: avx512)
-    monkeypatch.setattr(torch.cpu, "_is_vnni_supported", lambda: vnni)
 
 
 @pytest.mark.parametrize(
@@ -35,8 +45,7 @@ def pretend(monkeypatch, int8=False, bfloat16=False, amx=False, avx512=False, vn
     [
         ("cpu", {}, "float32"),
         ("cpu", {"int8": True}, "int8"),
-        ("cpu", {"int8": True, "avx512": True}, "float32"),
-        ("cpu", {"int8": True, "bfloat16": True, "avx512": True, "vnni": True}, "int8"),
+        ("cpu", {"int8": True, "bfloat16": True}, "int8"),
         ("cpu", {"int8": True, "bfloat16": True, "amx": True}, "bfloat16"),
         ("cuda", {"int8": True, "bfloat16": True}, "bfloat16"),
         ("mps", {"int8": True}, "float32"),
@@ -73,6 +82,34 @@ def test_a_converted_backbone_is_close_and_leaves_its_original_exact(name):
     assert 0 < (found - exact).norm() / exact.norm() < 0.05
     assert torch.equal(encoder(images).maps, exact)
     assert convert_network(encoder, "float32") is None
+
+
+def test_a_conversion_is_kept_until_the_weights_change_but_is_not_pickled():
+    torch.manual_seed(0)
+    encoder = build(WIDE_BACKBONE).eval()
+    first = encoder.in_precision("bfloat16").backbone
+    assert encoder.in_precision("bfloat16").backbone is first
+    assert pickle.loads(pickle.dumps(encoder)).in_precision("bfloat16").backbone is not first
+    next(encoder.parameters()).mul_(2)
+    assert encoder.in_precision("bfloat16").backbone is not first
+
+
+@needs_kernels
+@pytest.mark.parametrize("layer_scale", [None, 0.5])
+def test_a_transformer_stays_close_although_one_channel_is_far_larger(layer_scale):
+    torch.manual_seed(0)
+    model = VisionTransformer(32, 8, embed_dim=256, depth=1, num_heads=4, init_values=layer_scale)
+    [block] = model.blocks
+    with torch.no_grad():
+        for norm, layer in (block.norm1, block.attn.qkv), (block.norm2, block.mlp.fc1):
+            norm.weight[0] *= 100
+            layer.weight[:, 0] /= 100
+        backbone = Tokens(model).eval()
+        images = torch.randn(2, 3, 32, 32)
+        [exact] = backbone(images)
+        [found] = convert_backbone(backbone, "int8", (32, 32))(images)
+        assert 0 < (found - exact).norm() / exact.norm() < 0.02
+        assert torch.equal(backbone(images)[0], exact)
 
 
 @needs_kernels
