@@ -9,6 +9,7 @@ from torch.nn import functional as F
 from components.layers.attention import MapAttention
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
+from components.ops.image.rescale import enlarge
 from registry.contract import Encoding, as_encoding, need
 from registry.ports import Port, Ports
 from registry.protocols import Encoder
@@ -124,7 +125,9 @@ class FusionHead(nn.Module):
         else:
             x = x + _resize(self.context(x), x)
         x = self.up(_resize(self.merge(x), middle) + middle)
-        linear = _resize(self.linear(features), fine)
+        coarse = self.linear(features)
+        # The two are equal, but the gradient of the first takes a fraction of the time.
+        linear = enlarge(coarse, fine.shape[-2:]) if self.training else _resize(coarse, fine)
         return self.out(F.relu(_resize(x, fine) + self.skip(fine) - 0.5)) + linear, linear
 
 

@@ -24,17 +24,20 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from registry._compat.pickles import fills_old_pickles
 from registry.errors import format_error
 from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 
 CHECKSUM_BYTES = 4
+MAX_KNOWN_IMAGES = 50_000  # whose digests stay in memory
 MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
 
 _active: ContextVar[FeatureCache | None] = ContextVar("feature_cache", default=None)
@@ -61,6 +64,7 @@ def use_feature_cache(cache: FeatureCache | None) -> Iterator[None]:
         _active.reset(token)
 
 
+@fills_old_pickles(_names=lambda _: {})
 class FeatureCache:
     """Reads features from the disk, and computes and writes those that are missing.
 
@@ -89,6 +93,7 @@ class FeatureCache:
     ) -> None:
         self.precision = precision
         self._was_used = False
+        self._names: dict[Any, str] = {}
         self.folder = cache_folder()
         self.count_images, self.say = count_images, say
         self.announced, self.writable = False, True
@@ -132,11 +137,21 @@ class FeatureCache:
         return stacked.to(images.device).to(images.dtype).movedim(-1, 1)
 
     def _file(self, key: str, image: np.ndarray) -> Path:
-        digest = hashlib.sha256(str(image.shape).encode())
-        digest.update(image.data)
-        name = digest.hexdigest()[:32]
+        name = self._name(image)
         network = key[:16] if self.precision == EXACT else f"{key[:16]}-{self.precision}"
         return self.folder / network / name[:2] / f"{name}.npy"
+
+    def _name(self, image: np.ndarray) -> str:
+        """Return an image's digest. SHA-256 is slow on many CPUs, so known ones are looked up."""
+        content = image.tobytes()
+        known_as = (image.shape, hash(content))  # 64 bits, with another salt in each process
+        if known_as not in self._names:
+            if len(self._names) >= MAX_KNOWN_IMAGES:
+                self._names.clear()
+            digest = hashlib.sha256(str(image.shape).encode())
+            digest.update(content)
+            self._names[known_as] = digest.hexdigest()[:32]
+        return self._names[known_as]
 
     def _write(self, file: Path, features: Tensor) -> None:
         if not self.writable:

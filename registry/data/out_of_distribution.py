@@ -132,7 +132,7 @@ class OodDetector:
 
 
 def fit_ood_detector(
-    pipeline: Any, cfg: Mapping[str, Any], images: int = NUM_FIT_IMAGES
+    pipeline: Any, cfg: Mapping[str, Any], images: int = NUM_FIT_IMAGES, dataset: Any = None
 ) -> OodDetector | None:
     """Measure images of ``data.train``, evenly spread and without augmentation.
 
@@ -140,6 +140,7 @@ def fit_ood_detector(
         pipeline: trained; its mode is kept.
         cfg: resolved config.
         images: number of images to measure.
+        dataset: that of ``data.train``, if it is built already.
 
     Returns:
         None if there are no images, as for a pipeline that trains on poses alone.
@@ -150,7 +151,8 @@ def fit_ood_detector(
     data = parse_section(cfg, "data")
     if data.train is None:
         return None
-    dataset = build(data.train, "data.train", "datasets")
+    if dataset is None:
+        dataset = build(data.train, "data.train", "datasets")
     indices = training_subset(len(dataset), data.train_size, images)
     return measure_dataset(pipeline, dataset, indices, images)
 

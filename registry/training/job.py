@@ -57,6 +57,7 @@ class Job:
         init_root, find_weights: as for :func:`registry.training.runner.train_and_evaluate`.
         draws: the run will end by drawing its results, which the trial step then tries too.
         trial_step: whether a new run begins with one.
+        train_dataset: that of ``data.train``, if it is built already.
 
     Attributes:
         module: pipeline and losses.
@@ -100,6 +101,7 @@ class Job:
         find_weights: FindWeights | None = None,
         draws: bool = False,
         trial_step: bool = True,
+        train_dataset: Any = None,
     ) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
         self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
@@ -116,6 +118,8 @@ class Job:
             if rows := json.loads(self.state["config"]).get(CREDITS_KEY):
                 self.cfg = {**cfg, CREDITS_KEY: rows}
         self.datasets = LazyDatasets(self.data)
+        if train_dataset is not None:
+            self.datasets.replace("train", train_dataset)
         self.feature_cache = FeatureCache(self._count_images, log_rank_zero)
         if self.settings.fsdp and get_dist_info()[1] > 1:
             # all processes must run a sharded backbone together, whichever images they have cached

@@ -44,7 +44,7 @@ def check_inputs(
     resuming: bool,
     init_root: Path | None = None,
     find_weights: FindWeights | None = None,
-) -> None:
+) -> Any:
     """Fetch the pretrained weights of a run and its untrained init configs; check their data.
 
     The data of a run that needs neither are left to :class:`registry.training.job.Job`, which
@@ -57,6 +57,10 @@ def check_inputs(
         resuming: the run continues from a checkpoint, so its init configs are not needed.
         init_root: holds the folders of its init configs; by default, they are beside ``work_dir``.
         find_weights: reads the models of the zoo that ``train.init`` names.
+
+    Returns:
+        The dataset ``data.train`` if it was built and no other run comes first, else None. Building
+        it again would decode all its videos again.
 
     Raises:
         ConfigError: an input is missing or unusable, or the data of a trained init config have
@@ -77,12 +81,12 @@ def check_inputs(
             for component in _pretrained_components(run_cfg.get(name), prefix + name)
         ]
         # missing data are reported at once, not after a download
-        if components or len(runs) > 1:
-            _check_data(runs)
+        train_dataset = _check_data(runs) if components or len(runs) > 1 else None
         # a new run can do without the ResNet-18 of its loss; see config_to_start
         _check_weights([c for c in components if resuming or not replaces_random_vgg(c[1])])
     finally:
         checkpoint.set_rng_state(rng_state)
+    return train_dataset
 
 
 def try_pending_runs(
@@ -185,9 +189,9 @@ def _pretrained_components(node: Any, path: str) -> Iterator[tuple[str, Mapping[
                 yield path, node, argument
 
 
-def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
-    """Build the distinct datasets, the hooks and the visualisation backends of several runs."""
-    checked = []
+def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> Any:
+    """Build the datasets, hooks and dashboards of runs; return ``data.train`` of a single one."""
+    checked, train_dataset = [], None
     for prefix, cfg in runs.items():
         data = parse_section(cfg, "data")
         datasets = LazyDatasets(data)
@@ -196,7 +200,10 @@ def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
             unused = split in ("fit", "test") and not cfg.get("evaluate")
             if not (unused or node in checked or datasets.absence(split)):
                 checked.append(node)
-                build(node, f"{prefix}data.{split}", "datasets")
+                dataset = build(node, f"{prefix}data.{split}", "datasets")
+                if split == "train" and len(runs) == 1:
+                    train_dataset = dataset
+                del dataset  # before the next one takes its memory
         if is_recipe(cfg):  # it has no steps
             continue
         try:
@@ -204,3 +211,4 @@ def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
             Dashboards(runner_settings(cfg).get("visualizer"), Path())
         except ConfigError as error:
             raise ConfigError(f"{prefix}{error}") from error
+    return train_dataset

@@ -300,7 +300,9 @@ def _start_job(
 
     if resuming := resume_file is not None:
         cfg = config_to_resume(cfg, resume_file, log_rank_zero)
-    check_inputs(cfg, work_dir, resuming=resuming, init_root=init_root, find_weights=find_weights)
+    dataset = check_inputs(
+        cfg, work_dir, resuming=resuming, init_root=init_root, find_weights=find_weights
+    )
     if not resuming:
         for note in get_notes(cfg):
             say(note)
@@ -311,7 +313,7 @@ def _start_job(
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
             say(f"train.init: training {name} first, for the initial weights")
             train(init_cfg, init_dir, resume="auto", launcher=launcher, find_weights=find_weights)
-    job = Job(cfg, work_dir, resume_file, init_root, find_weights, draws, trial_step)
+    job = Job(cfg, work_dir, resume_file, init_root, find_weights, draws, trial_step, dataset)
     job.progress = progress
     messages += [f"warning: {text}" for text in job.warnings]
     for note in (*job.init_notes, *describe_trained_losses(job.module)):
@@ -396,7 +398,9 @@ def _train(
     job.evaluated().eval()  # images are drawn in evaluation mode, also without scores
     if rank == 0 and settings.measure_images:
         with use_feature_cache(job.feature_cache):
-            detector = out_of_distribution.fit_ood_detector(job.evaluated(), cfg)
+            detector = out_of_distribution.fit_ood_detector(
+                job.evaluated(), cfg, dataset=train_dataset
+            )
         out_of_distribution.save_ood_detector(detector, work_dir)
 
 

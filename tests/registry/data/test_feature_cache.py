@@ -111,3 +111,11 @@ def test_turned_off_it_gives_the_same_features_and_touches_no_file(folder, tmp_p
         assert torch.equal(features, expected)
         assert features.stride() == expected.stride()
     assert not list(tmp_path.iterdir())
+
+
+def test_one_cache_tells_apart_images_that_differ_in_one_value_or_in_their_shape():
+    cache = FeatureCache(lambda: 3)
+    changed = IMAGES.clone()
+    changed[:, 0, 0, 0] = 0
+    for images in IMAGES, changed, torch.ones(1, 3, 4, 8), torch.ones(1, 3, 8, 4), IMAGES:
+        assert torch.equal(cache(lambda batch: batch, KEY, images), images.half().float())

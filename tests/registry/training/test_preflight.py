@@ -17,9 +17,12 @@ import timm
 import torch
 from torchvision import models
 
+from components.data.sources.file_frames import FileFrames
 from registry import ConfigError, load_config, train
+from registry.build import build
 from registry.io import downloads
 from registry.training.preflight import check_inputs
+from tests.support.tiny import discovery
 
 
 @pytest.fixture(autouse=True)
@@ -164,3 +167,25 @@ def test_a_slow_download_is_not_a_stalled_one(monkeypatch):
         ConfigError, match=r"cannot read the cached Net weights .* Delete that file"
     ):
         downloads.torchvision_state_dict(weights, "Net")
+
+
+def test_the_training_images_are_indexed_once_although_they_are_checked_first(
+    tmp_path, monkeypatch
+):
+    index, calls = FileFrames._index_clips, []
+
+    def record(*args, **kwargs):
+        calls.append(args)
+        index(*args, **kwargs)
+
+    monkeypatch.setattr(FileFrames, "_index_clips", record)
+    weights = tmp_path / "backbone.pth"
+    torch.save(build(discovery.BACKBONE).backbone.model.state_dict(), weights)
+    changes = {
+        "model.encoder.encoder.weights": str(weights),
+        "train.iterations": 1,
+        "data.fit": None,
+    }
+    options = discovery.options(discovery.write_photographs(tmp_path / "images", range(8)))
+    train(load_config("discovery_frames", options | changes), tmp_path / "run")
+    assert len(calls) == 1
