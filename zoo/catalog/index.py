@@ -85,6 +85,8 @@ def find_entry(name: str) -> Entry:
         else difflib.get_close_matches(normalized, entries, n=5)
     )
     hint = f" Did you mean: {', '.join(suggestions)}?" if suggestions else ""
+    if normalized in all_methods():
+        hint = f" It is a method: `keypoint-zoo list --method {normalized}` shows its entries."
     plugin_errors = "".join(f" {problem}" for problem in _plugin_indices()[1])
     raise UnknownEntryError(
         f"There is no zoo entry '{name[:99]}'.{hint} See `keypoint-zoo list`. For a Hub "

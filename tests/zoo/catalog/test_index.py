@@ -544,6 +544,8 @@ def test_an_unknown_name_is_told_what_to_do():
     assert isinstance(error.value, KeyError)
     with pytest.raises(UnknownEntryError, match=r"^There is no zoo entry 'xyz'\. See "):
         find_entry("xyz")
+    with pytest.raises(UnknownEntryError, match="is a method: `keypoint-zoo list --method fomm`"):
+        find_entry("fomm")
     with pytest.raises(UnknownEntryError, match=r"Did you mean: keypointgan-h36m\?"):
         find_entry("keypointgan_h36m")
     with pytest.raises(UnknownEntryError, match=r"Did you mean: keypointgan-h36m\?"):
