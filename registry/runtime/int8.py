@@ -70,7 +70,7 @@ class Int8Conv:
     ) -> None:
         self.weight, self.scale = quantize_weight(weight)
         self.geometry = POINTWISE if like is None else (like.stride, like.padding, like.dilation, 1)
-        self.packed: tuple[Any, Tensor | None] = (None, None)
+        self.packed: dict[Any, Tensor] = {}
         self.zero_points = torch.zeros_like(self.scale, dtype=torch.long)
         self.weight_sums = self.weight.flatten(1).sum(dim=1, dtype=torch.float32) * self.scale
         self.bias = torch.zeros_like(self.scale) if bias is None else bias.detach()
@@ -95,16 +95,14 @@ class Int8Conv:
         """Return the weight in the layout of the kernel that oneDNN chooses for such an input.
 
         In any other layout, each call would reorder it, which can take 50 times as long as the
-        convolution. Only the last layout is kept, since the shape of the input seldom changes.
+        convolution. A model has one image size, so only the sizes of its batches add layouts.
         """
         key = (shape, zero_point != 0)
-        last_key, packed = self.packed
-        if packed is None or key != last_key:
-            packed = torch.ops.onednn.qconv_prepack(
+        if key not in self.packed:
+            self.packed[key] = torch.ops.onednn.qconv_prepack(
                 self.weight, self.scale, 1.0, zero_point, *self.geometry, shape
             )
-            self.packed = (key, packed)
-        return packed
+        return self.packed[key]
 
     def of_floats(self, x: Tensor, inplace: bool = False) -> Tensor:
         """Convolve maps in float32, which are quantized by their common range."""

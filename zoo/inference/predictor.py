@@ -406,7 +406,11 @@ class Predictor:
             return self.model, EXACT
         key = (precisions, is_long)
         if key not in self._copies:
-            self._copies[key] = lower_precision(self.model, precisions, is_long=is_long)
+            # Several animals are followed frame by frame.
+            is_batched = self.top_down is None or self.top_down.num_individuals == 1
+            self._copies[key] = lower_precision(
+                self.model, precisions, is_long=is_long, is_batched=is_batched
+            )
         return self._copies[key]
 
 

@@ -74,6 +74,6 @@ def test_weights_are_packed_once_for_the_shape_of_their_input(monkeypatch):
 
     monkeypatch.setattr(torch.ops.onednn, "qconv_prepack", record)
     quantized = Int8Linear(torch.randn(128, 64), None)
-    for length in 257, 257, 101:
+    for length in 257, 101, 257:
         quantized(torch.randn(1, length, 64))
     assert shapes == [(1, 64, 1, 257), (1, 64, 1, 101)]

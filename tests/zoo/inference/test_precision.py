@@ -60,6 +60,11 @@ def test_a_trained_unet_is_close_and_images_that_leave_its_range_are_exact(model
     torch.testing.assert_close(model.encoder.in_precision("int8")(images).maps, exact)
 
 
+@pytest.mark.parametrize(("is_batched", "expected"), [(True, "int8"), (False, "float32")])
+def test_a_small_unet_is_quantized_only_for_whole_batches(model, is_batched, expected):
+    assert lower_precision(model, ("int8",), is_long=True, is_batched=is_batched)[1] == expected
+
+
 def test_a_detector_is_not_quantized():
     def make_network():
         return PretrainedUNet(num_landmarks=2, weights="random", layers=(0, 1), widths=(8, 12))

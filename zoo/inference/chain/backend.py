@@ -38,7 +38,7 @@ TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
 
 
 def lower_precision(
-    model: Module, precisions: Sequence[str], *, is_long: bool
+    model: Module, precisions: Sequence[str], *, is_long: bool, is_batched: bool = True
 ) -> tuple[Module, str]:
     """Return a copy of a model for inference, and the lowest precision of its networks.
 
@@ -46,6 +46,7 @@ def lower_precision(
         model: in evaluation mode. It is not changed, and the copy shares its tensors.
         precisions: from ``list_precisions``; the first that suits any of its networks is taken.
         is_long: whether the work has `MIN_PASSES`. If not, its light U-Nets stay as they are.
+        is_batched: whether they get many crops at once; only then do they gain from int8.
     """
     # In int8, a detector gains little on single frames, and its small errors tip thresholds.
     detector = getattr(model, "instance_detector", None)
@@ -53,7 +54,9 @@ def lower_precision(
 
     def convert(precision: str, module: nn.Module) -> nn.Module | None:
         is_light = any(isinstance(child, LightUNet) for child in module.children())
-        if (is_light and not is_long) or (precision == INT8 and module in in_detector):
+        if (is_light and not (is_long and is_batched)) or (
+            precision == INT8 and module in in_detector
+        ):
             return None
         return convert_network(module, precision)
 
