@@ -17,6 +17,7 @@ from registry.type_aliases import Array
 
 TENTATIVE_MEMORY_FRAMES = 3
 MIN_RUN = 3  # detections that show, after a longer gap, that the animal is back
+CLOSE_DISTANCE = 0.1  # from its expected place, within which an animal plainly goes on
 MIN_WEIGHT = 1e-3  # of a missing point, which stands at the centre of the others
 NUM_SAMPLED_FRAMES = 500  # from which the usual step between frames is estimated
 # Costs of a link; one that costs 1 or more is not made.
@@ -99,6 +100,9 @@ def link_frames(detections: Poses, max_step: float, memory: int, min_length: int
         # Squares, since plain distances tie when one animal steps into the place of another.
         costs = (distances / reach[gaps, None]) ** 2
         costs += (gap_cost[gaps] + TENTATIVE_COST * tentative)[:, None]
+        # Where a lost animal is expected is a guess, which must not break an unbroken tracklet.
+        is_continued = (distances[(gaps == 1) & ~tentative] < CLOSE_DISTANCE).any(axis=0)
+        costs[np.ix_(gaps > TENTATIVE_MEMORY_FRAMES, is_continued)] = 1
         rows, columns = match(costs, 1)
         before, after = ends[rows], new[columns]
         shared = weights[before] * weights[after]

@@ -191,3 +191,11 @@ def test_a_newcomer_takes_a_row_only_after_it_has_long_been_empty():
     for _ in range(20):
         rows_at(update, 500)
     assert rows_at(update, 900, 500, 200) == [0, 1, 2]
+
+
+def test_an_animal_that_was_lost_while_running_does_not_take_the_place_of_a_resting_one():
+    # Its speed would have carried it far past the other one, but it has waited under that one.
+    frames, points, score = animal(without(20, 50), -66, 3)
+    points[20:] = -0.5 * LENGTH + BODY
+    columns, _ = run((frames, points, score), animal(range(100), 0), num_individuals=2)
+    assert_distinct(columns)
