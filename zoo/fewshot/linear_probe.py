@@ -38,7 +38,7 @@ def load_landmark_model(ref: str | Path) -> Model:
     if not size or not hasattr(model, "predict") or hasattr(model, "image_pipeline"):
         raise ConfigError(
             f"'{ref}' has no landmarks of its own in images. Give a model such as "
-            "factorized_video, or leave out --model."
+            "discovery_frames, or leave out --model."
         )
     return model
 
