@@ -15,6 +15,7 @@ from components.layers.conv import shortcuts
 from components.layers.instance_norm import InstanceNorm
 from registry import build, load_config
 from registry.contract import Batch, Outputs
+from registry.runtime.precision import EXACT, convert_network, list_precisions
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.rematerialize import Rematerializer
 from zoo.benchmark.timing import Setup, Variants
@@ -115,6 +116,17 @@ def prediction_variants(setup: Setup, name: str, batch_size: int) -> Variants:
         variants["bfloat16 (--amp)"] = make_step(torch.channels_last, amp=True)
     if setup.compile:
         variants["compiled"] = make_step(torch.channels_last, compiled=True)
+    return variants
+
+
+def backbone_variants(device: str, batch_size: int) -> Variants:
+    """Return the precisions in which a device can run DINOv2; its weights are random."""
+    encoder = build({"type": "encoders/pretrained", "weights": "random"}).eval().to(device)
+    images = torch.rand(batch_size, 3, encoder.input_size, encoder.input_size, device=device)
+    variants: Variants = {EXACT: partial(encoder, images)}
+    for precision in list_precisions(torch.device(device)):
+        if converted := convert_network(encoder, precision):
+            variants[precision] = partial(converted, images)
     return variants
 
 

@@ -19,6 +19,7 @@ from zoo.benchmark.io_variants import (
 from zoo.benchmark.model_variants import (
     NUM_ANIMATED_FRAMES,
     animation_variants,
+    backbone_variants,
     prediction_variants,
     train_step_variants,
 )
@@ -87,7 +88,7 @@ def benchmark_training(setup: Setup) -> Groups:
 
 
 def benchmark_inference(setup: Setup) -> Groups:
-    """Yield landmark detection and animation with the published networks."""
+    """Yield landmark detection and animation with the published networks, and a backbone."""
     batch_size = setup.batch or 8
     for title, name in PAPER_CONFIGS.items():
         yield (
@@ -97,6 +98,10 @@ def benchmark_inference(setup: Setup) -> Groups:
     yield (
         f"FOMM full size, {NUM_ANIMATED_FRAMES} frames of 256 px animated",
         animation_variants(setup.device),
+    )
+    yield (
+        f"DINOv2-small, 224 px, batch {batch_size}, features",
+        backbone_variants(setup.device, batch_size),
     )
 
 

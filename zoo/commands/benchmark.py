@@ -4,8 +4,8 @@ Every variant runs once per round, so drift in the machine's speed affects all
 alike. Prints medians and ratios to the first variant of each group; only
 numbers of the same run are comparable. Suites: ops (the papers' special
 operations), train (steps of the published networks), infer (landmarks,
-animation), zoo (time to the first prediction), data (pairs of frames from sets,
-files, videos).
+animation, DINOv2), zoo (time to the first prediction), data (pairs of frames
+from sets, files, videos).
 
 `benchmark commands` is not part of `all`, and takes minutes. It times whole
 commands in fresh processes: prepare and predict on a video beside decoding

@@ -5,6 +5,7 @@ import torch
 
 from components.layers.conv import conv3x3
 from registry import load_config
+from registry.runtime.precision import select_precision
 from zoo.benchmark import io_variants, model_variants, op_variants, suites
 from zoo.benchmark.timing import Setup
 
@@ -44,3 +45,12 @@ def test_the_startup_variants_that_need_no_torch_run():
     variants = io_variants.startup_variants()
     for name in ("nothing", "import zoo; zoo.list()"):
         variants[name]()  # It raises if the program fails.
+
+
+@pytest.mark.slow
+def test_the_backbone_is_timed_in_float32_and_in_the_precision_of_the_device():
+    variants = model_variants.backbone_variants("cpu", 1)
+    assert {"float32", select_precision(torch.device("cpu"))} <= set(variants)
+    exact, *others = (run().maps for run in variants.values())
+    for maps in others:
+        assert (maps - exact).norm() / exact.norm() < 0.1
