@@ -7,7 +7,6 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
-from components.ops.backend.tracing import is_traced
 from components.ops.backend.transfer import constant
 from components.ops.grid import at_least_float32
 from registry.contract import Batch, Outputs, need
@@ -50,10 +49,6 @@ class Hidden(nn.Module):
             )
         if_missing = constant(self.probabilities or 1.0, prob)
         hidden = (1 - visible) * torch.where(xy.isnan().any(dim=-1), if_missing, 1.0)
-        weights, maps = hidden.flatten(), prob.flatten(2).flatten(0, 1)
-        if maps.is_cpu and not is_traced():  # few are hidden, but a GPU would wait to count them
-            rows = weights.nonzero()[:, 0]
-            weights, maps = weights[rows], maps.index_select(0, rows)
-        divergence = (maps.square().sum(dim=-1) * maps.shape[-1]).log()
-        loss: Tensor = self.weight * (weights * divergence).sum() / hidden.numel()
+        divergence = (prob.square().sum(dim=(-2, -1)) * prob[0, 0].numel()).log()
+        loss: Tensor = self.weight * (hidden * divergence).mean()
         return loss

@@ -17,7 +17,10 @@ MIN_RANGE = 1e-6
 
 def is_plain_block(module: Any) -> bool:
     """Return whether a module has the layers that :func:`quantize_block` expects."""
-    from timm.layers import Attention, LayerNorm, LayerScale, Mlp
+    from timm.layers.attention import Attention
+    from timm.layers.layer_scale import LayerScale
+    from timm.layers.mlp import Mlp
+    from timm.layers.norm import LayerNorm
     from timm.models.vision_transformer import Block
 
     if type(module) is not Block:
