@@ -18,7 +18,7 @@ from registry.runtime.progress import write_line
 
 MIN_INPUTS = 256  # summed for one output; with fewer, quantizing takes the time that it saves
 MIN_CONV_CHANNELS = 32  # keeps the layer on the pixels exact
-MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.05
+MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.08
 
 
 class LastConversion:
