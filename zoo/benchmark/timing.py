@@ -117,9 +117,9 @@ class _MemoryTracker(TorchDispatchMode):  # type: ignore[no-untyped-call]
 
 
 def _get_storages(values: Any) -> dict[int, torch.UntypedStorage]:
-    storages = (
-        leaf.untyped_storage() for leaf in tree_leaves(values) if isinstance(leaf, torch.Tensor)
-    )
+    tensors = [leaf for leaf in tree_leaves(values) if isinstance(leaf, torch.Tensor)]
+    # Weights that oneDNN has packed do not expose their storage.
+    storages = [tensor.untyped_storage() for tensor in tensors if not tensor.is_mkldnn]
     return {id(storage): storage for storage in storages}
 
 

@@ -7,7 +7,7 @@ from components.layers.conv import conv3x3
 from registry import load_config
 from registry.runtime.precision import select_precision
 from zoo.benchmark import io_variants, model_variants, op_variants, suites
-from zoo.benchmark.timing import Setup
+from zoo.benchmark.timing import Setup, time_variants
 
 
 def test_sections_have_the_names_of_the_command_line():
@@ -54,3 +54,5 @@ def test_the_backbone_is_timed_in_float32_and_in_the_precision_of_the_device():
     exact, *others = (run().maps for run in variants.values())
     for maps in others:
         assert (maps - exact).norm() / exact.norm() < 0.1
+    for cost in time_variants(variants, 1, "cpu").values():
+        assert cost.mib >= exact.nbytes / 2**20
