@@ -41,9 +41,17 @@ def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
         if isinstance(error, InterfaceError) and error.path in find_parts(cfg["model"]):
             raise with_suggestions(error, [error.path], cfg, size) from error
         misfit = find_misfit(cfg, size)
-        if misfit is None or not misfit.is_stated:
+        if misfit is None or not misfit.is_stated or _fits_at_rounded_size(cfg, size):
             raise
         raise with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size) from error
+
+
+def _fits_at_rounded_size(cfg: Mapping[str, Any], size: ImageSize) -> bool:
+    """Return whether the image size is to blame, so that another part would be the wrong advice."""
+    return any(
+        find_misfit(_replace_size(cfg, size, rounded), rounded) is None
+        for rounded in _round_size(size, math.ceil)
+    )
 
 
 def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any) -> None:

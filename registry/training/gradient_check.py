@@ -16,6 +16,8 @@ from registry.training.step import TrainModule
 ZERO_INIT_STD = 0.01
 MAX_LISTED = 3  # names of parameters in one message
 FREEZE_ADVICE = "freeze them with requires_grad_(False)"
+# A model only carries this part for prediction; a config of its own trains it.
+INSTANCE_DETECTOR_PREFIX = "pipeline.instance_detector."
 
 
 class GradientCheck:
@@ -86,7 +88,7 @@ class GradientCheck:
     def _trainable_by_part(self) -> dict[str, dict[Tensor, str]]:
         parts: dict[str, dict[Tensor, str]] = defaultdict(dict)
         for name, parameter in self.module.named_parameters():
-            if parameter.requires_grad:
+            if parameter.requires_grad and not name.startswith(INSTANCE_DETECTOR_PREFIX):
                 parts[describe_owner(self.cfg, name)][parameter] = name.removeprefix("pipeline.")
         return parts
 

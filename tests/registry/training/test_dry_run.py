@@ -85,7 +85,6 @@ def test_puppets_too_small_to_draw(name):
         ("keypointgan", 100, "model.encoder (encoders/image_to_skeleton)", (96, 104)),
         ("monkeynet", 100, "model.encoder (encoders/monkeynet)", (96, 112)),
         ("forecast", 100, "model.image_pipeline.encoder.encoder (encoders/light_unet)", (96, 112)),
-        ("i2v", 48, "model.image_pipeline.motion (motions/dense_motion)", (32, 64)),
     ],
 )
 def test_a_size_that_does_not_fit_is_refused_with_those_that_do(name, size, part, fitting):
@@ -95,6 +94,14 @@ def test_a_size_that_does_not_fit_is_refused_with_those_that_do(name, size, part
     assert line.startswith(start), line
     for side in fitting:
         tried(config(name, image_size=side))
+
+
+@pytest.mark.exhaustive
+def test_a_size_that_only_scoring_cannot_take_is_refused_before_training():
+    line = line_of(config("i2v", image_size=48))
+    assert line.startswith("scoring on data.test would fail")
+    assert "model.image_pipeline.motion (motions/dense_motion)" in line
+    assert "multiples of 16, got (24, 24). Change image_size" in line
 
 
 @pytest.mark.slow
