@@ -24,7 +24,7 @@ def config(name, **options):
 
 
 def tried(cfg):
-    dry_run(cfg, LazyDatasets(parse_section(cfg, "data")))
+    return dry_run(cfg, LazyDatasets(parse_section(cfg, "data")))
 
 
 def line_of(cfg):
@@ -107,7 +107,8 @@ def test_a_size_that_only_scoring_cannot_take_is_refused_before_training():
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [33, 48, 100])
 def test_a_family_that_takes_any_size(size):
-    tried(config("lorenz", image_size=size))
+    warnings = tried(config("lorenz", image_size=size))
+    assert warnings == []
 
 
 def test_parts_that_do_not_fit_together_are_named():
