@@ -10,12 +10,8 @@ from mmengine.hooks import Hook
 from torch import distributed as dist
 
 from registry.errors import ConfigError
-from registry.evaluation.evaluator import (
-    applicable_metrics,
-    build_metrics,
-    make_predictor,
-    score_predictors,
-)
+from registry.evaluation.batch_loop import make_predictor, score_predictors
+from registry.evaluation.evaluator import applicable_metrics, build_metrics
 from registry.roles import HOOKS
 
 

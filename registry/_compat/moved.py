@@ -540,6 +540,13 @@ RENAMED = {
         "fresh": "copy_metric",
         "applicable": "applicable_metrics",
     },
+    "registry.evaluation.evaluator": {
+        "RELEASE_EVERY": "registry.evaluation.batch_loop:RELEASE_EVERY",
+        "copy_metric": "registry.evaluation.batch_loop:copy_metric",
+        "update_metric": "registry.evaluation.batch_loop:update_metric",
+        "mean_pose": "registry.evaluation.rows:mean_pose",
+        "RIDGE_KEY": "registry.evaluation.results_table:RIDGE_KEY",
+    },
     "registry.examples": {"BATCH": "BATCH_SIZE", "Stretch": "LinearWarp", "find": "find_entry"},
     "registry.fsdp": {"gathered": "gather_state_dict", "share_of": "shard_like"},
     "registry.job": {

@@ -41,7 +41,7 @@ from registry.training.step import TrainModule, build_optim_wrapper
 from registry.training.step_counter import find_step_counts
 
 if TYPE_CHECKING:
-    from registry.evaluation.evaluator import Metrics
+    from registry.evaluation.batch_loop import Metrics
 
 NUM_ITEMS = 2
 NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment

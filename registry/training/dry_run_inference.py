@@ -13,11 +13,11 @@ from registry.config.sections import Train, parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import measure_dataset
 from registry.errors import ConfigError, as_run_error, format_error
-from registry.evaluation.evaluator import make_predictor, score_predictors
+from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.training.dry_run_errors import describe_component, find_failing_component
 
 if TYPE_CHECKING:
-    from registry.evaluation.evaluator import Metrics
+    from registry.evaluation.batch_loop import Metrics
 
 NUM_ITEMS = 2
 

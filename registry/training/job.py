@@ -23,13 +23,8 @@ from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.errors import ConfigError
-from registry.evaluation.evaluator import (
-    applicable_metrics,
-    build_metrics,
-    count_scored_images,
-    evaluate,
-    write_metrics,
-)
+from registry.evaluation.batch_loop import count_scored_images
+from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.field_checks import check_metrics
 from registry.io import checkpoint, provenance
 from registry.runtime import progress

@@ -11,7 +11,8 @@ import torch
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
-from registry.evaluation.evaluator import build_untrained, make_predictor, score_predictors
+from registry.evaluation.batch_loop import make_predictor, score_predictors
+from registry.evaluation.evaluator import build_untrained
 
 METRICS = {
     name: {"type": f"metrics/{name}"}

@@ -20,7 +20,8 @@ from registry import METRICS, ROLES, ConfigError, build
 from registry.build import build_model
 from registry.contract import Batch, Landmarks, Layers, MissingFieldError, Outputs
 from registry.data.loader import iter_batches, to_batch
-from registry.evaluation.evaluator import copy_metric, evaluate
+from registry.evaluation.batch_loop import copy_metric
+from registry.evaluation.evaluator import evaluate
 from registry.io.external_weights import read_weights
 from registry.training.job import Job
 

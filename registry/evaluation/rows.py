@@ -1,0 +1,155 @@
+"""Assemble the rows of ``metrics.json`` from metrics that have seen the test set."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from registry.config.sections import parse_section
+from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.evaluation.leakage import LeakageDetector
+from registry.evaluation.results_table import RIDGE_KEY
+from registry.runtime.precision import PRECISION_KEY
+
+if TYPE_CHECKING:
+    from registry.evaluation.batch_loop import Metrics
+    from registry.protocols import Metric
+
+
+@dataclass
+class Scores:
+    """What one pass over the test set has gathered.
+
+    Attributes:
+        trained: the metrics that have seen the trained pipeline, by protocol.
+        baselines: the same for each baseline that predicts as a pipeline does, by its name.
+        guesses: the metrics that have seen their own guess.
+        keypoint_baselines: a metric's ``competitors`` -> baseline -> its points and a note.
+        untrained_note: why the untrained pipeline was not scored, or empty.
+        keeps_baseline_extra: the rows also get the extra values of ``baselines``.
+        left_out: notes on the protocols that were skipped.
+        leakage: has seen the test set.
+        precision: of a frozen backbone, or None for float32.
+    """
+
+    trained: Metrics
+    baselines: Mapping[str, Metrics]
+    guesses: Metrics
+    keypoint_baselines: Mapping[Any, Mapping[str, tuple[Any, str]]]
+    untrained_note: str
+    keeps_baseline_extra: bool
+    left_out: list[str]
+    leakage: LeakageDetector
+    precision: str | None
+
+
+def assemble_rows(
+    scores: Scores, cfg: Mapping[str, Any], datasets: LazyDatasets, selection: str
+) -> list[dict[str, Any]]:
+    """Return one row per protocol, as ``registry.evaluation.evaluator.evaluate`` describes it."""
+    leakage_warnings = scores.leakage.warnings(selection)
+    rows = []
+    for name, metric in scores.trained.items():
+        row = _score_beside_baselines(name, scores, datasets)
+        if scores.precision is not None:
+            row[PRECISION_KEY] = scores.precision
+        if scores.left_out:
+            row["left_out"] = scores.left_out
+        if warnings := [*leakage_warnings, *row.get("warnings", ()), *_warn_if_too_exact(row)]:
+            row["warnings"] = warnings
+        row["higher_is_better"] = metric.higher_is_better
+        row["of"] = _describe_protocol(name, metric, cfg, scores.leakage)
+        row["crop"] = parse_section(cfg, "evaluate").crop
+        row["selection"] = selection
+        rows.append(row)
+    return rows
+
+
+def _score_beside_baselines(name: str, scores: Scores, datasets: LazyDatasets) -> dict[str, Any]:
+    """Return the part of a row that holds the values of the pipeline and of its baselines."""
+    metric = scores.trained[name]
+    results = {key: copies[name].compute() for key, copies in scores.baselines.items()}
+    row: dict[str, Any] = {"protocol": name, "extra": {}, **metric.compute()}
+    baselines: dict[str, float | None] = {}
+    notes: dict[str, str] = {}
+    if name in scores.guesses:
+        baselines[metric.baseline] = scores.guesses[name].compute()["value"]
+    if metric.competitors:
+        predictions = scores.keypoint_baselines[metric.competitors]
+        baselines, notes = _score_baselines(metric, predictions, datasets)
+    row["baselines"] = baselines | {key: result["value"] for key, result in results.items()}
+    if scores.untrained_note:
+        row["baselines"]["untrained"] = None
+        notes["untrained"] = scores.untrained_note
+    if notes:
+        row["baseline_notes"] = notes
+    if scores.keeps_baseline_extra:
+        row["baseline_extra"] = {key: result.get("extra", {}) for key, result in results.items()}
+    for key, result in results.items():  # compare like with like
+        if RIDGE_KEY in result.get("extra", {}):
+            row["extra"][f"{key} {RIDGE_KEY}"] = result["extra"][RIDGE_KEY]
+    return row
+
+
+def _score_baselines(
+    metric: Any, predictions: Mapping[str, tuple[Any, str]], datasets: LazyDatasets
+) -> tuple[dict[str, float | None], dict[str, str]]:
+    """Return the scores of the keypoint baselines, and notes on them."""
+    values: dict[str, float | None] = {}
+    notes: dict[str, str] = {}
+    for name, (points, note) in predictions.items():
+        from_prior = False
+        if points is None and name == "predict_mean":  # it needs no images
+            points, source = mean_pose(datasets)
+            from_prior = source == "data.prior"
+            note = f"the mean of {source}" if source else "no dataset of the config has keypoints"
+        value = math.nan if points is None else metric.score(points, from_prior)
+        if points is not None and math.isnan(value):
+            note = "a scored keypoint is not annotated in any frame of data.fit"
+        values[name] = None if math.isnan(value) else value
+        if note:
+            notes[name] = note
+    return values, notes
+
+
+def mean_pose(datasets: LazyDatasets, limit: int = 4000) -> tuple[NDArray[Any] | None, str]:
+    """Return the mean annotated pose (J, 2) of the training set, else of the prior, and its source.
+
+    It is None if neither is annotated.
+    """
+    for name in ("train", "prior"):
+        dataset = datasets(name)
+        if dataset is not None:
+            poses = [dataset.keypoints(i) for i in evenly_spaced(len(dataset), limit)]
+            poses = [pose for pose in poses if pose is not None]
+            if poses:
+                return np.asarray(np.mean(poses, axis=0, dtype=np.float64)), f"data.{name}"
+    return None, ""
+
+
+def _describe_protocol(
+    name: str, metric: Metric, cfg: Mapping[str, Any], leakage: LeakageDetector
+) -> dict[str, Any]:
+    """Return the ``of`` entry of a row: the metric's config, the test data and their digest."""
+    metric_cfg = parse_section(cfg, "evaluate").metrics[name]
+    test_cfg = parse_section(cfg, "data").test
+    frames_cfg = test_cfg.get("frame_dataset", test_cfg)
+    # the outer dataset chooses the source of each frame, which only matters for rendered images
+    needs_images = set(metric.reads) != {"landmarks"}
+    return {
+        "metric": metric_cfg,
+        "data": {"type": frames_cfg["type"], "split": frames_cfg.get("split")},
+        "digest": leakage.digest([metric_cfg, test_cfg["type"] if needs_images else ""]),
+    }
+
+
+def _warn_if_too_exact(row: Mapping[str, Any]) -> list[str]:
+    """Return a warning if an error is implausibly small: below a thousandth of the image."""
+    if row["unit"] != "% of image" or row["value"] >= 0.1:
+        return []
+    return ["the landmarks equal the annotation: is it drawn in the images?"]
