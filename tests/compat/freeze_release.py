@@ -1,7 +1,7 @@
 """Store what a release writes and offers: ``python freeze_release.py CHECKOUT VERSION``.
 
 CHECKOUT is a folder with that release's source. Its code, not that of this repository, writes
-``releases/VERSION``: short runs, a package, a flow cache, the landmarks that it computes from them,
+``releases/VERSION``: short runs, packages, a flow cache, the landmarks that it computes from them,
 a folder of ``fit`` with its data and results, its resolved configs, its example plugin, and its
 public names, arguments and flags. Run this once for each release, and add the files with
 ``git add -f``.
@@ -39,7 +39,24 @@ MMENGINE_KEYS = [
     "param_scheduler=[dict(type='ExponentialLR',gamma=0.9,by_epoch=False)]",
     "custom_hooks=[dict(type='EMAHook',momentum=0.5)]",
 ]
-# version -> run -> config and options. The run "fomm" is also published.
+NARROW_IMM = ["imm_puppets", "width=1", "losses.perceptual.width=1", "data.train.clips=2"]
+# The loader works out the sizes that these swaps change.
+OBLONG = [
+    *NARROW_IMM,
+    "image_size=(32,48)",
+    *("model.encoder.type=encoders/light_unet", "model.encoder.width=2", "model.encoder.levels=1"),
+    *("model.decoder.type=decoders/inpainting_unet", "model.decoder.width=1", "train.lr=0.02"),
+    "train.measure_images=false",  # or 0.7.0 cannot publish an oblong model
+]
+BACKBONE = "dict(type='encoders/pretrained',name='test_resnet',weights='random',input_size=32)"
+# The loader puts a head on the backbone. That runs in a lower precision, which the run records.
+LOW_PRECISION = [
+    *NARROW_IMM,
+    *(f"model.encoder={BACKBONE}", "model.encoder.layers=(0,)", "data.views=1", "train.lr=0.005"),
+]
+# run -> the folder of its package
+PACKAGES = {"fomm": "package", "oblong": "oblong_package"}
+# version -> run -> config and options
 RUNS = {
     "0.1.0": {
         "fomm": FOMM_RUN,
@@ -57,6 +74,7 @@ RUNS = {
     "0.4.0": {"fomm": FOMM_RUN},
     "0.5.0": {"fomm": FOMM_RUN, "mmengine": [*LORENZ, *MMENGINE_KEYS]},
     "0.6.0": {"fomm": FOMM_RUN},
+    "0.7.0": {"fomm": FOMM_RUN, "oblong": OBLONG, "low_precision": LOW_PRECISION},
 }
 SMALL_FIT = ["image_size=32", "width=4", "train.amp=false", "train.iterations=100"]
 # version -> the options of its fit
@@ -65,16 +83,18 @@ FITS = {
     "0.4.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
     "0.5.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
     "0.6.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
+    "0.7.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
 }
 
 
 def images(size):
-    """Return two smooth images (2, 3, size, size) in [0, 1] that need no random generator."""
+    """Return two smooth images (2, 3, H, W) in [0, 1] of a side, or of (H, W); none is random."""
     import torch
 
-    ramp = torch.arange(size) / size
-    waves = [torch.sin(k * ramp[:, None] * 3 + (7 - k) * ramp**2 * 4) for k in range(1, 7)]
-    return (torch.stack(waves).view(2, 3, size, size) + 1) / 2
+    height, width = (size, size) if isinstance(size, int) else size
+    y, x = torch.arange(height) / height, torch.arange(width) / width
+    waves = [torch.sin(k * y[:, None] * 3 + (7 - k) * x**2 * 4) for k in range(1, 7)]
+    return (torch.stack(waves).view(2, 3, height, width) + 1) / 2
 
 
 def landmarks(model):
@@ -113,10 +133,10 @@ def store_runs(checkout, version, out):
         for file in ("config.json", "last.pth"):
             shutil.copy(Path(name, file), out / name)
         expected[name] = {"stored": landmarks(load(name))}
-        if name == "fomm":
+        if name in PACKAGES:
             publish = ["--name", "frozen", "--license", "apache-2.0", "--hardware", "a CPU"]
-            run_command(checkout, "publish", name, *publish, "--out", "package")
-            shutil.copytree("package", out / "package")
+            run_command(checkout, "publish", name, *publish, "--out", PACKAGES[name])
+            shutil.copytree(PACKAGES[name], out / PACKAGES[name])
         resume = ["--work-dir", name, "--resume", "--cfg-options", "train.iterations=4"]
         run_command(checkout, "train", f"{name}/config.json", *resume)
         expected[name]["resumed"] = landmarks(load(name))

@@ -23,7 +23,7 @@ import zoo.cli
 from registry._compat.configs import adapted_arguments, translate_component
 from registry.build import resolve
 from registry.typecheck import check_arguments, get_arguments
-from tests.compat.freeze_release import FITS, images, landmarks, tracked_points
+from tests.compat.freeze_release import FITS, PACKAGES, images, landmarks, tracked_points
 from tests.support import processes
 from tests.support.cases import sweep
 
@@ -57,7 +57,10 @@ def components_in(node):
     sweep(
         [(version, run) for version in VERSIONS for run in frozen(version)["landmarks"]],
         quick=[(VERSIONS[-1], "fomm")],
-        slow=[*((version, "fomm") for version in VERSIONS), ("0.5.0", "mmengine")],
+        slow=[
+            *((version, "fomm") for version in VERSIONS),
+            *(("0.5.0", "mmengine"), ("0.7.0", "oblong"), ("0.7.0", "low_precision")),
+        ],
     ),
 )
 def test_a_run_opens_and_resumes(version, run, tmp_path, monkeypatch):
@@ -72,14 +75,21 @@ def test_a_run_opens_and_resumes(version, run, tmp_path, monkeypatch):
     resumed = np.array(landmarks(zoo.load(run)))
     # older versions of torch draw other masks for Lorenz's dropout
     atol = 1e-2 if run == "lorenz" and torch.__version__ < "2.14" else 2e-3
+    if run == "low_precision":  # int8 differs between processors, and some have none
+        atol = 1e-2
     np.testing.assert_allclose(resumed, expected["resumed"], atol=atol)
     # the steps were taken: the result is nearer to the release's than to where it started
     assert abs(resumed - expected["resumed"]).max() < abs(resumed - expected["stored"]).max()
 
 
-@pytest.mark.parametrize("version", sweep(VERSIONS, quick=VERSIONS[-1:], slow=VERSIONS))
-def test_a_package_opens_verifies_and_can_be_saved_again(version, tmp_path):
-    package, expected = RELEASES / version / "package", frozen(version)["landmarks"]["fomm"]
+PUBLISHED = [(v, run) for v in VERSIONS for run in PACKAGES if run in frozen(v)["landmarks"]]
+
+
+@pytest.mark.parametrize(
+    ("version", "run"), sweep(PUBLISHED, quick=[(VERSIONS[-1], "fomm")], slow=PUBLISHED)
+)
+def test_a_package_opens_verifies_and_can_be_saved_again(version, run, tmp_path):
+    package, expected = RELEASES / version / PACKAGES[run], frozen(version)["landmarks"][run]
     model = zoo.load(package)
     np.testing.assert_allclose(landmarks(model), expected["stored"], atol=1e-4)
     report = zoo.verify(package, deep=True)
