@@ -554,7 +554,7 @@ RENAMED = {
         "lr_factor": "registry.training.lr_schedule:lr_factor",
         "save_config": "registry.training.work_dir:save_config",
         "load_pipeline": "registry.training.work_dir:load_pipeline",
-        "untrained": "registry.training.resume_checks:untrained_init_configs",
+        "untrained": "registry.training.stages:untrained_init_configs",
         "tell": "log_rank_zero",
     },
     "registry.kept": {"Kept": "PredictionCache"},

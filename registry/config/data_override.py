@@ -30,12 +30,61 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from copy import deepcopy
+from pathlib import Path
 from typing import Any
 
+from registry._compat import configs as compat
+from registry.config.edits import Edit
+from registry.config.files import is_resolved, move_custom_imports, read_config, unused_variables
+from registry.config.inheritance import MERGED_KEYS
+from registry.config.options import select_variables
 from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError, did_you_mean
+from registry.image_size import is_pair
 
 TRAINING_DATASETS = ("train", "prior")
+
+
+def read_with_data(
+    data: Path | None,
+    source: Path | Mapping[str, Any],
+    options: Mapping[str, Any],
+    is_init_config: bool,
+    edits: list[Edit] | None = None,
+) -> dict[str, Any]:
+    """Read a config with its top-level variables overridden, and the data of ``data``.
+
+    Raises:
+        ConfigError: a file cannot be read or has the wrong structure.
+    """
+    variables = select_variables(options)
+    if data is None:
+        return read_config(source, variables, edits)
+    method_cfg, data_cfg = read_config(source, {}), read_config(data, {})
+    unused = unused_variables(data) if data.suffix == ".py" else set()
+    check_data_file(data_cfg, MERGED_KEYS, unused, str(data))
+    cfg = read_config(
+        source, {k: v for k, v in variables.items() if k in method_cfg or k not in data_cfg}, edits
+    )
+    if data.suffix == ".py":  # in a saved config, top-level variables have no effect
+        shared = {key: cfg[key] for key in data_cfg if isinstance(cfg.get(key), (int, float))}
+        if "image_size" in data_cfg and is_pair(cfg.get("image_size")):
+            shared["image_size"] = cfg["image_size"]
+        data_only = {
+            key: value
+            for key, value in variables.items()
+            if key in data_cfg and key not in method_cfg
+        }
+        data_edits: list[Edit] = []
+        data_cfg = read_config(data, data_only | shared, data_edits)
+        if edits is not None:  # only these sections are taken from that file
+            edits += [edit.within("data", "evaluate") for edit in data_edits]
+    move_custom_imports(data_cfg, [data.absolute().parent] if is_resolved(data) else ())
+    merged = replace_data(cfg, data_cfg, is_init_config=is_init_config)
+    sections: dict[str, Any] = {
+        key: variables[key] for key in ("data", "evaluate") if key in variables
+    }
+    return merged | compat.translate_config(sections)
 
 
 def check_data_file(

@@ -6,10 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from registry.build import resolve
+from registry.build import is_component, resolve
 from registry.config.class_names import SECTION_ROLES
 from registry.errors import ConfigError
 from registry.typecheck import check_values, get_arguments
+
+NETWORK_ARGUMENTS = ("name", "weights")  # choose a backbone
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +46,19 @@ def walk(node: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
             yield from walk(value, f"{prefix}{key}.")
 
 
+def changed_values(old: Any, new: Any, key: str) -> dict[str, Any]:
+    """Return the options that a user would type to turn the value of a dotted key into another.
+
+    Example:
+        >>> changed_values({"type": "a", "width": 4}, {"type": "b", "width": 4}, "model")
+        {'model.type': 'b'}
+    """
+    if not (isinstance(old, Mapping) and isinstance(new, Mapping) and old.keys() <= new.keys()):
+        return {} if old == new else {key: new}
+    changes = (changed_values(old.get(name), new[name], f"{key}.{name}") for name in new)
+    return {option: value for each in changes for option, value in each.items()}
+
+
 def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list[str]:
     """Where a ``type`` was changed, remove the inherited arguments that the new part does not take.
 
@@ -54,7 +69,7 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
         edits: those of the user's files and of the options, the earliest first.
 
     Returns:
-        A line for each part that has lost arguments.
+        Lines on what each new part has lost, and on what it inherits.
     """
     notes = []
     for index, edit in enumerate(edits):
@@ -79,11 +94,23 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
                 for name in old
                 if name in node and not any(e.writes(f"{path}.{name}") for e in edits[index:])
             ]
-            if dropped := [name for name in inherited if not _takes(cls, node, name)]:
-                notes.append(f"{path}: dropped {', '.join(dropped)}, unfit for {node['type']}")
+            dropped = [name for name in inherited if not _takes(cls, node, name)]
+            if _is_other_network(cls, old):
+                dropped += [n for n in inherited if n in NETWORK_ARGUMENTS and n not in dropped]
             for name in dropped:
                 del node[name]
+            if dropped:
+                notes.append(f"{path}: dropped {', '.join(dropped)}, unfit for {node['type']}")
+            if kept := [name for name in inherited if name in node]:
+                values = (n if is_component(node[n]) else f"{n}={node[n]!r}" for n in kept)
+                notes.append(f"{path}: {node['type']} inherits {', '.join(values)}")
     return notes
+
+
+def _is_other_network(cls: Any, old: Mapping[str, Any]) -> bool:
+    """Return whether a new part brings its own pretrained network, to which ``weights`` belong."""
+    default = getattr((get_arguments(cls) or {}).get("weights"), "default", None)
+    return "name" in old and isinstance(default, str) and default != "random"
 
 
 def _takes(cls: Any, node: Mapping[str, Any], name: str) -> bool:

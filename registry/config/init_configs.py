@@ -9,10 +9,14 @@ from pathlib import Path
 from typing import Any
 
 from registry.config import init_from
-from registry.config.files import RESOLVED_CONFIG_MESSAGE, is_resolved, read_bases
+from registry.config.data_override import read_with_data
+from registry.config.edits import Edit, changed_values
+from registry.config.files import RESOLVED_CONFIG_MESSAGE, is_resolved, read_bases, read_config
 from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable
 from registry.config.options import select_variables
+from registry.config.sections import is_recipe
+from registry.config.swaps import add_notes, find_swaps
 from registry.config.syntax import YAML_SUFFIXES
 from registry.errors import ConfigError, did_you_mean
 
@@ -22,22 +26,24 @@ MAX_INIT_DEPTH = 10  # init configs that start from each other
 Source = Path | Mapping[str, Any]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class InitConfigResolver:
-    """Resolves the init configs of one config, with two functions of the loader.
+    """Resolves the init configs of one config.
 
     Attributes:
-        read: returns a source as it is written, given variables and whether it is an init config.
         resolve: returns a source resolved, given options and the keyword ``chain``.
         source: the config's file, or the config as it was saved.
-        files: that file and its bases; empty for a saved config.
+        data: the file of ``--data``, if any.
+        files: the config's file and its bases; empty for a saved config.
+        edits: those of the user's files, and last that of the options.
         chain: names of the init configs that led here; empty for the requested config.
     """
 
-    read: Callable[[Source, Mapping[str, Any], bool], dict[str, Any]]
     resolve: Callable[..., dict[str, Any]]
     source: Source
+    data: Path | None
     files: Sequence[Path]
+    edits: Sequence[Edit]
     chain: tuple[str, ...]
 
     def resolve_all(
@@ -45,8 +51,7 @@ class InitConfigResolver:
         cfg: dict[str, Any],
         embedded: Mapping[str, Any],
         options: Mapping[str, Any],
-        part_options: Mapping[str, Any],
-        follows_swap: bool,
+        part_options: dict[str, Any],
     ) -> dict[str, Any]:
         """Return the resolved init configs by name.
 
@@ -55,33 +60,60 @@ class InitConfigResolver:
             embedded: the ``origins`` that it already had.
             options: its options, of which some also apply to an init config.
             part_options: the options that a recipe passes to all its parts.
-            follows_swap: a part was swapped, so the init configs must be fitted to it.
 
         Raises:
             ConfigError: one is wrong, disagrees with the options, or starts from itself.
         """
         init_configs = {}
         for name, init_source in self._find_sources(cfg, embedded, options).items():
-            original = self.read(self.source, {}, bool(self.chain))
+            original = read_with_data(self.data, self.source, {}, bool(self.chain))
             _name_init_files(original, self.files)
-            init_original = self.read(init_source, {}, True)
-            changed = {}
+            init_original = read_with_data(self.data, init_source, {}, True)
+            edits = _edits_since_named(name, self.edits)
+            base, of_children = original, {}
             if len(self.files) > 1 and not is_resolved(init_source):
-                changed = _changed_by_child(read_bases(self.files[0]), original, init_original)
-            shared = init_from.shared_options({**changed, **options}, original, name, init_original)
-            shared = {**part_options, **shared}
+                base, of_children = self._find_changes(original, init_original, edits)
+            shared = init_from.shared_options({**of_children, **options}, base, name, init_original)
+            shared = {**part_options, **init_from.shared_frames(base, cfg, init_original), **shared}
             resolve = partial(self._resolve_one, name, init_source)
-            if follows_swap:
+            if not is_recipe(cfg) and (swaps := {key for e in edits for key in find_swaps(e)}):
                 from registry.config.init_swaps import follow_swap  # imports torch
 
-                if init_cfg := follow_swap(cfg, name, shared, resolve):
+                if init_cfg := follow_swap(cfg, name, shared, resolve, swaps):
                     init_configs[name] = init_cfg
                 continue
-            init_configs[name] = resolve(shared)
+            try:
+                init_configs[name] = init_cfg = resolve(shared)
+            except ConfigError as error:  # its part may be of a class without a child's argument
+                plain = {key: v for key, v in of_children.items() if "." not in key} | {**options}
+                shared = part_options | init_from.shared_options(plain, base, name, init_original)
+                init_configs[name] = init_cfg = resolve(shared)
+                add_notes(cfg, [f"{error} So it stays as it is."])
             if options:
-                init_cfg = init_configs[name]
                 init_from.check_consistent_options(original, cfg, name, init_original, init_cfg)
         return init_configs
+
+    def _find_changes(
+        self, original: Mapping[str, Any], init_cfg: Mapping[str, Any], edits: Sequence[Edit]
+    ) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the config that named an init config, and its children's changes as options."""
+        changes = {}
+        children = [file for file in self.files[1:] if file.parent != SHIPPED_CONFIG_DIR]
+        for inherited in map(read_bases, [self.files[0], *children]):
+            for key in inherited.keys() & init_cfg.keys() & original.keys() - {*MERGED_KEYS}:
+                if original[key] != inherited[key] == init_cfg[key]:
+                    changes[key] = original[key]
+        named = next((edit.before for edit in edits[:-1] if "model" in edit.before), None)
+        if named is None:
+            return dict(original), changes
+        base = read_config(named, {})
+        _name_init_files(base, self.files)
+        if self.data is not None:
+            base["data"] = original["data"]
+        last = self.edits[-1].before
+        for key in ("model", "data", "train"):
+            changes |= changed_values(base.get(key), last.get(key), key)
+        return base, changes
 
     def _find_sources(
         self, cfg: dict[str, Any], embedded: Mapping[str, Any], options: Mapping[str, Any]
@@ -145,12 +177,15 @@ def _name_init_files(cfg: dict[str, Any], files: Sequence[Path]) -> dict[str, Pa
     return found
 
 
-def _changed_by_child(
-    base: Mapping[str, Any], cfg: Mapping[str, Any], init_cfg: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Return the variables that a child has changed, of those its base and init config share."""
-    shared = [key for key in base.keys() & init_cfg.keys() if base[key] == init_cfg[key]]
-    return {k: cfg[k] for k in shared if k not in MERGED_KEYS and cfg.get(k, base[k]) != base[k]}
+def _edits_since_named(name: str, edits: Sequence[Edit]) -> list[Edit]:
+    """Return the edits that came after the last one that put an init config in ``train.init``."""
+    later: list[Edit] = []
+    for edit in edits:
+        values = (str(v) for key, v in edit.written.items() if key.startswith("train.init."))
+        sources = [init_from.split_reference(value)[0] for value in values]
+        is_named = any(name in (source, Path(source).stem) for source in sources)
+        later = [] if is_named else [*later, edit]
+    return later
 
 
 def _check_init_options(options: Mapping[str, Any], init_sources: Mapping[str, Any]) -> None:

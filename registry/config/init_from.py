@@ -1,25 +1,19 @@
-"""Propagate the options of a run to its init configs, whose trained weights it starts from.
+"""Pass the changes of a config on to its init configs, whose trained weights it starts from.
 
 ``train.init`` maps a part of the model to an init config: ``config``, or ``config:part`` if the
-part has another name there (``pipeline`` is the whole model). Init configs are trained first, and a
-resolved config stores them under ``origins``. A finished run, a checkpoint or a model of the zoo
-can stand for the config. These options apply to a run and to its init config:
+part has another name there (``pipeline`` is the whole model). A resolved config stores them under
+``origins``. An option and a line of a child are the same change. These reach the init config:
 
 - a top-level variable (``image_size``) that both files assign;
 - ``model.PART.x``, if PART is initialised from the init config. It changes the same part there, so
-  ``model.image_pipeline.decoder.width`` of a forecast is ``model.decoder.width`` of its init
-  config. An option that the init config rejects is an error;
+  ``model.image_pipeline.decoder.width`` of a forecast is ``model.decoder.width`` there;
 - any other ``model.x`` and ``data.prior.x`` in a component that both have at the same path and of
-  the same type, such as the rasterizer of a skeleton regressor; ``data.prior_size``, if the prior
-  is such a component;
-- the ``root`` of ``data.train`` or of its ``frame_dataset``, if both have the same;
+  the same type; ``data.prior_size``, if the prior is such a component;
+- the ``FRAME_ARGUMENTS`` of ``data.train`` or of its ``frame_dataset``, if both had one ``root``;
 - ``train.seed``; and any ``train.x`` of a recipe with data, which has no steps of its own.
 
-All other options (iterations, batch size, losses, training and test data, parts that only one of
-them has) apply to this run only. An option that makes a shared setting differ is an error.
-
-``origins.NAME.KEY`` sets ``KEY`` in the init config NAME only, such as the weights of its
-perceptual loss. It takes precedence over a propagated option.
+An option that makes a shared setting differ is an error. ``origins.NAME.KEY`` sets ``KEY`` in the
+init config NAME only, and takes precedence.
 """
 
 from __future__ import annotations
@@ -29,11 +23,14 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from registry.composition.misfit import get_node
 from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError
 
 OPTION_PREFIX = "origins."
 DATA_ROOT_KEYS = ("data.train.root", "data.train.frame_dataset.root")
+# They say which frames a dataset reads, and how these become images.
+FRAME_ARGUMENTS = ("root", "split", "include", "exclude", "strip", "crop", "fit")
 CHECKPOINT_SUFFIX = ".pth"
 PLAIN_NAME = re.compile(r"\w[\w.-]*")  # only such a name can be a folder beside the work dir
 
@@ -120,6 +117,30 @@ def shared_options(
     return shared | explicit
 
 
+def shared_frames(
+    original: Mapping[str, Any], cfg: Mapping[str, Any], init_cfg: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the options with which an init config goes on reading the frames that a run reads.
+
+    Args:
+        original, cfg: config of the run without and with its changes.
+        init_cfg: the init config, without them.
+    """
+    (_, old), (_, new), (key, theirs) = map(_find_frames, (original, cfg, init_cfg))
+    if not (old and new) or old["root"] != theirs.get("root"):
+        return {}
+    if new["type"] != old["type"]:
+        return {key: new}
+    names = FRAME_ARGUMENTS if new["type"] == theirs["type"] else ("root",)
+    return {f"{key}.{n}": new[n] for n in names if n in new and new[n] != old.get(n)}
+
+
+def _find_frames(cfg: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]]:
+    """Return key and config of the dataset that reads the training frames; empty if none does."""
+    key = next((key.removesuffix(".root") for key in DATA_ROOT_KEYS if get_node(cfg, key)), "")
+    return key, get_node(cfg, key) or {}
+
+
 def check_consistent_options(
     original: Mapping[str, Any],
     cfg: Mapping[str, Any],
@@ -157,25 +178,21 @@ def get_init_mapping(cfg: Mapping[str, Any]) -> Mapping[str, str]:
     return {part: target for part, target in pairs if isinstance(target, str)}
 
 
+def model_key(part: str) -> str:
+    """Return the key in a config of a part that ``train.init`` names."""
+    return "model" if part == "pipeline" else f"model.{part}"
+
+
 def _map_key(key: str, cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str, Any]) -> list[str]:
     """Return the keys of an init config that correspond to a key of the run; may be empty."""
     init_keys = []
     for part, value in get_init_mapping(cfg).items():
         config_name, source_part = split_reference(value)
-        prefix, init_prefix = (
-            "model" if part_name == "pipeline" else f"model.{part_name}"
-            for part_name in (part, source_part or part)
-        )
+        prefix, init_prefix = model_key(part), model_key(source_part or part)
         if config_name == name and f"{key}.".startswith(f"{prefix}."):
             init_keys.append(init_prefix + key.removeprefix(prefix))
     if init_keys:
         return init_keys
-    if key in DATA_ROOT_KEYS:
-        return [
-            root_key
-            for root_key in DATA_ROOT_KEYS
-            if _get_value(init_cfg, root_key) == _get_value(cfg, key) is not None
-        ]
     component_key = "data.prior" if key == "data.prior_size" else key
     if not f"{component_key}.".startswith(("model.", "data.prior.")):
         return []
@@ -185,10 +202,6 @@ def _map_key(key: str, cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str,
         if component is not None and component == _enclosing_component(init_cfg, component_key)
         else []
     )
-
-
-def _get_value(cfg: Mapping[str, Any], key: str) -> Any:
-    return dict(flatten(cfg)).get(key)
 
 
 def _enclosing_component(cfg: Mapping[str, Any], key: str) -> tuple[str, str] | None:

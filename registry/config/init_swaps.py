@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
 from typing import Any
 
@@ -10,6 +10,7 @@ from registry.build import build_to_fill
 from registry.composition.completion import can_connect, make_draft, without_trace
 from registry.composition.misfit import find_parts, get_node
 from registry.config import init_from
+from registry.config.init_from import model_key
 from registry.config.swaps import add_notes, get_probe_size
 from registry.errors import ConfigError
 
@@ -17,7 +18,7 @@ Resolve = Callable[[Mapping[str, Any]], dict[str, Any]]
 
 
 def follow_swap(
-    cfg: dict[str, Any], name: str, shared: Mapping[str, Any], resolve: Resolve
+    cfg: dict[str, Any], name: str, shared: Mapping[str, Any], resolve: Resolve, swaps: Set[str]
 ) -> dict[str, Any] | None:
     """Return an init config whose weights will fit a model in which parts have been swapped.
 
@@ -26,6 +27,7 @@ def follow_swap(
         name: of the init config.
         shared: the options that apply to it.
         resolve: returns it with some options.
+        swaps: the keys of the swapped parts.
 
     Returns:
         None if none fits, so that ``train.init`` no longer names it.
@@ -36,8 +38,14 @@ def follow_swap(
         if source_name == name:
             sources[part] = source or part
     unchanged = {key: value for key, value in shared.items() if not key.startswith("model.")}
-    copied = {_key(source): get_node(cfg, _key(part)) for part, source in sources.items()}
-    for options in (shared, unchanged, unchanged | copied):
+    copied = {model_key(source): get_node(cfg, model_key(part)) for part, source in sources.items()}
+    # weights of the right shapes are still wrong if they were trained with other parts
+    prefixes = tuple(f"{model_key(part)}." for part in sources)
+    is_changed = any(f"{key}.".startswith(prefixes) for key in swaps)
+    attempts = (
+        [shared, unchanged | copied] if is_changed else [shared, unchanged, unchanged | copied]
+    )
+    for options in attempts:
         with suppress(ConfigError):
             init_cfg = resolve(options)
             places = {part: _find_place(cfg, part, init_cfg, src) for part, src in sources.items()}
@@ -60,10 +68,6 @@ def follow_swap(
     return init_cfg if len(unfit) < len(sources) else None
 
 
-def _key(part: str) -> str:
-    return "model" if part == "pipeline" else f"model.{part}"
-
-
 def _parts_fit(cfg: Mapping[str, Any]) -> bool:
     size = get_probe_size(cfg)
     return not size or can_connect(make_draft(cfg, size))
@@ -71,8 +75,8 @@ def _parts_fit(cfg: Mapping[str, Any]) -> bool:
 
 def _find_place(cfg: Mapping[str, Any], part: str, init_cfg: Mapping[str, Any], source: str) -> str:
     """Return the part that can take the weights of ``source``, which a head may now hold."""
-    own = get_node(cfg, _key(part))
-    trained = get_node(init_cfg, _key(source))
+    own = get_node(cfg, model_key(part))
+    trained = get_node(init_cfg, model_key(source))
     if trained is not None and own == trained:
         return part
     if (shapes := _weight_shapes(cfg, part)) is not None and shapes == _weight_shapes(
@@ -80,13 +84,13 @@ def _find_place(cfg: Mapping[str, Any], part: str, init_cfg: Mapping[str, Any], 
     ):
         return part
     slot = part.partition(".")[0]
-    inner = find_parts(get_node(cfg, _key(slot)), slot)
+    inner = find_parts(get_node(cfg, model_key(slot)), slot)
     return next((path for path, node in inner.items() if node == trained), "")
 
 
 def _weight_shapes(cfg: Mapping[str, Any], part: str) -> dict[str, Any] | None:
     with without_trace():
         modules = dict(build_to_fill(cfg["model"], "model").named_modules(prefix="model"))
-    if _key(part) not in modules:
+    if model_key(part) not in modules:
         return None
-    return {key: value.shape for key, value in modules[_key(part)].state_dict().items()}
+    return {key: value.shape for key, value in modules[model_key(part)].state_dict().items()}

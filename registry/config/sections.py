@@ -43,7 +43,7 @@ class Data:
         optional: ``fit``, ``test``, or both: labelled data that may be unavailable. If none of
             the files and folders that such a dataset names (strings with a slash) exist, it is
             skipped with a note, and so are the metrics that need it. If only some are missing,
-            that is an error. A dataset that an option sets (``data.test.root=...``) is required.
+            that is an error. One whose files an option names (``data.test.root=``) is required.
         transforms: batch transforms of the training batches, in order.
         workers: DataLoader workers; 0 loads in the training process.
     """

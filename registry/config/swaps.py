@@ -57,16 +57,6 @@ def find_swaps(edit: Edit) -> set[str]:
     return swaps
 
 
-def has_swap_after_init(edits: Sequence[Edit]) -> bool:
-    """Return whether a part was swapped later than ``train.init`` was last written."""
-    for edit in reversed(edits):
-        if edit.writes("train.init"):
-            return False
-        if find_swaps(edit):
-            return True
-    return False
-
-
 def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
     """Complete the model of a config in place; see :mod:`registry.composition.completion`.
 

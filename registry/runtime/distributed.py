@@ -18,7 +18,7 @@ from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
 from registry.errors import ConfigError, RunError
-from registry.runtime import network
+from registry.runtime import network, progress
 from registry.runtime.device import check_gpu, select_device
 from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
 
@@ -248,3 +248,15 @@ def _port_in_use() -> RunError:
         f"another program uses port {os.environ['MASTER_PORT']} of {os.environ['MASTER_ADDR']}. "
         "Set MASTER_PORT to a free port, the same for all processes."
     )
+
+
+def log_rank_zero(text: str) -> None:
+    """Write a line to stderr; in a distributed run, only the first process does."""
+    if not dist.is_initialized() or dist.get_rank() == 0:
+        progress.write_line(text)
+
+
+def show_status(text: str) -> None:
+    """Show a passing status on a terminal; in a distributed run, only the first process does."""
+    if not dist.is_initialized() or dist.get_rank() == 0:
+        progress.write_status(text)

@@ -9,10 +9,16 @@ from typing import Any, NamedTuple
 
 from torch import Tensor, nn
 
+from registry._compat.configs import translate_config
+from registry.composition.frozen_parts import describe_changed_part
+from registry.composition.misfit import get_node
 from registry.config import init_from
 from registry.config.runner_keys import as_list
+from registry.config.sections import is_recipe
 from registry.errors import ConfigError, did_you_mean
 from registry.io import checkpoint
+from registry.io.partial_weights import load_fitting_layers
+from registry.training.stages import find_init_dirs
 
 CREDITS_KEY = "pretrained_backbones"  # of a config; `publish` lists its rows in the card
 
@@ -33,6 +39,12 @@ class InitialWeights(NamedTuple):
     training_only: Sequence[str] = ()
 
 
+class DescribedWeights(InitialWeights):
+    """These with the config of their ``model``, which is no field: programs unpack four."""
+
+    model: Mapping[str, Any] | None = None
+
+
 FindWeights = Callable[[str], InitialWeights]
 
 
@@ -45,9 +57,12 @@ def read_weights(source: str, init_root: Path, find_weights: FindWeights | None)
     path = init_from.checkpoint_path(source, init_root)
     if path.is_file():
         state = checkpoint.load(path)
-        rows = as_list(json.loads(state.get("config", "{}")).get(CREDITS_KEY))
+        cfg = translate_config(json.loads(state.get("config", "{}")))
+        rows = as_list(cfg.get(CREDITS_KEY))
         rows = [row for row in rows if isinstance(row, dict) and isinstance(row.get("part"), str)]
-        return InitialWeights(str(path), checkpoint.model_weights(state), rows)
+        weights = DescribedWeights(str(path), checkpoint.model_weights(state), rows)
+        weights.model = cfg.get("model")
+        return weights
     problem = f"train.init: there is no checkpoint '{path}'."
     if source.endswith(init_from.CHECKPOINT_SUFFIX):
         raise ConfigError(f"{problem} Give its path from the current folder.")
@@ -79,53 +94,78 @@ def load_initial_weights(
     find_weights: FindWeights | None,
     untrained: Mapping[str, InitialWeights] | None = None,
 ) -> tuple[dict[str, Any], list[str]]:
-    """Load each part that a config's ``train.init`` names, strictly.
+    """Load the layers that fit into each part that a config's ``train.init`` names.
 
     ``untrained`` has stand-ins, by name, for the weights of configs that are still to be trained.
 
     Returns:
-        The config with the credits of these weights, and a line for each part that stays
-        untrained, because it only serves training and a model of the zoo lacks it.
+        The config with the credits of these weights, and lines that name what starts anew, what is
+        left over, and where a frozen part differs from its source.
 
     Raises:
-        ConfigError: the weights are missing or do not fit.
+        ConfigError: the weights are missing, hardly fit, or leave out a layer that will not train.
     """
     init, rows, notes = cfg["train"].get("init", {}), list(cfg.get(CREDITS_KEY, ())), []
+    folders = find_init_dirs(cfg, init_root)
     for part, reference in init.items():
         name, source = init_from.split_reference(reference)
-        weights = (untrained or {}).get(name) or read_weights(name, init_root, find_weights)
+        source = source or part
+        run = folders[name].name if name in folders else name
+        weights = (untrained or {}).get(name) or read_weights(run, init_root, find_weights)
         module = get_submodule(pipeline, part)
-        label, source = f"train.init.{part}: {weights.name}", source or part
-        own = module.state_dict()
-        state = {
-            key: value
-            for path, value in weights.state.items()
-            if (key := _move(path, source, "pipeline"))
-        }
-        if own and not state:
-            parts = ", ".join(dict.fromkeys(key.partition(".")[0] for key in weights.state))
-            raise ConfigError(
-                f"{label} has weights for {parts}, but none for '{source}'. Choose one, as in "
-                f"'{name}:PART', or leave {part} out of train.init."
-            )
-        for path in filter(None, (_move(p, source, "pipeline") for p in weights.training_only)):
-            kept = {key: value for key, value in own.items() if key.startswith(f"{path}.")}
-            if kept and (lacking := _move(path, "pipeline", part)) not in init:
-                notes.append(f"{label} lacks {lacking}, which only serves training and starts anew")
-            state |= kept
-        state = checkpoint.upgrade_state_dict(module, state)
-        try:
-            checkpoint.check_state_dict(state, own, label)
-        except ConfigError as error:
-            advice = f"To start {part} without these weights, leave it out of train.init."
-            raise ConfigError(f"{error} {advice}") from error
-        module.load_state_dict(state)
+        notes += _load_part(module, part, weights, source, cfg)
+        trained = get_node({"model": getattr(weights, "model", None)}, init_from.model_key(source))
+        notes += describe_changed_part(
+            module, cfg, init_from.model_key(part), trained, weights.name
+        )
         for row in weights.credits:
             # the terms of a network also apply to some of its layers
             place = part if _move(source, row["part"], part) else _move(row["part"], source, part)
             if place and {**row, "part": place} not in rows:
                 rows.append({**row, "part": place})
     return {**cfg, CREDITS_KEY: rows} if rows else dict(cfg), notes
+
+
+def _load_part(
+    module: nn.Module, part: str, weights: InitialWeights, source: str, cfg: Mapping[str, Any]
+) -> list[str]:
+    """Load the layers of the part ``source`` that fit; return lines on the others."""
+    label = f"train.init.{part}: {weights.name}"
+    saved = {key: v for k, v in weights.state.items() if (key := _move(k, source, "pipeline"))}
+    if module.state_dict() and not saved:
+        parts = ", ".join(dict.fromkeys(key.partition(".")[0] for key in weights.state))
+        name, _ = init_from.split_reference(cfg["train"]["init"][part])
+        raise ConfigError(
+            f"{label} has weights for {parts}, but none for '{source}'. Choose one, as in "
+            f"'{name}:PART', or leave {part} out of train.init."
+        )
+    # Inner parts may have their own key in train.init, and a package lacks what only trains.
+    inner = [_move(key, part, "pipeline") for key in cfg["train"]["init"] if key != part]
+    lacking = [_move(path, source, "pipeline") for path in weights.training_only]
+    new, unused = load_fitting_layers(
+        module,
+        saved,
+        label,
+        optional=list(filter(None, [*inner, *lacking])),
+        will_train=not is_recipe(cfg),
+        advice=f"To start {part} without these weights, leave it out of train.init.",
+    )
+    present = dict(module.named_modules())
+    notes = [
+        f"{label} lacks {_spell([path], part)}, which only serves training and starts anew"
+        for path in lacking
+        if path in present and path not in inner and present[path].state_dict()
+    ]
+    if unused:
+        notes.append(f"{label} has layers that are not used: {_spell(unused, source)}")
+    if new:
+        notes.append(f"warning: {label} does not fit {_spell(new, part)}, which will start anew")
+    return notes
+
+
+def _spell(paths: Sequence[Any], part: str) -> str:
+    """Return paths within a part as the whole model has them."""
+    return ", ".join(str(_move(path, "pipeline", part)) for path in paths)
 
 
 def _move(path: str, old: str, new: str) -> str | None:

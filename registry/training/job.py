@@ -4,41 +4,40 @@ from __future__ import annotations
 
 import copy
 import json
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 import torch
 from mmengine.dist import get_dist_info, get_rank
-from torch import Tensor, nn
 from torch import distributed as dist
+from torch import nn
 from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_initialized, build_model
+from registry.composition.frozen_parts import describe_random_parts
 from registry.config.input_size import check_shapes
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
-from registry.data.loader import LazyDatasets, collate, to_batch, training_items
-from registry.errors import ConfigError
+from registry.data.loader import LazyDatasets
+from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.field_checks import check_metrics
+from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
-from registry.runtime import progress
 from registry.runtime.device import select_device
+from registry.runtime.distributed import log_rank_zero, show_status
 from registry.runtime.memory_format import to_channels_last
 from registry.runtime.precision import EXACT, PRECISION_KEY, select_precision
-from registry.training.custom_hooks import load_hook_state, save_hook_state
+from registry.training import job_state
 from registry.training.dashboards import Dashboards
 from registry.training.dry_run import dry_run
 from registry.training.dry_run_errors import explain_misfits
 from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
 from registry.training.lr_schedule import lr_factor
-from registry.training.optimizer import get_optimizer_config, resumed_groups
-from registry.training.resume_checks import check_optimizer_state, check_resumable
+from registry.training.resume_checks import check_resumable
 from registry.training.step import TrainModule
 
 
@@ -52,7 +51,7 @@ class Job:
         init_root, find_weights: as for :func:`registry.training.runner.train_and_evaluate`.
         draws: the run will end by drawing its results, which the trial step then tries too.
         trial_step: whether a new run begins with one.
-        train_dataset: that of ``data.train``, if it is built already.
+        train_dataset, datasets: that of ``data.train``, or all, if they are built already.
 
     Attributes:
         module: pipeline and losses.
@@ -64,7 +63,7 @@ class Job:
         feature_cache: for the outputs of frozen backbones.
         left_out: one line for each score that is skipped for lack of data, with the reason.
         scored: whether any metric has data to be computed on.
-        init_notes: one line for each part for which the model of ``train.init`` has no weights.
+        init_notes: lines on the parts and layers that get no weights from ``train.init``.
         warnings: those of the trial step, for the log.
         lr_change_note: a line on how resuming changes the learning rate, if it does.
         progress: the hook that logs and prints progress.
@@ -97,6 +96,7 @@ class Job:
         draws: bool = False,
         trial_step: bool = True,
         train_dataset: Any = None,
+        datasets: LazyDatasets | None = None,
     ) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
         self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
@@ -109,10 +109,10 @@ class Job:
         if resume is not None:
             self.state = checkpoint.load(resume)
             self.lr_change_note = check_resumable(self.state, resume, cfg, work_dir)
-            self._keep_global_batch_size(self.state, resume)
+            self.settings = job_state.keep_global_batch_size(self.settings, self.state, resume)
             if rows := json.loads(self.state["config"]).get(CREDITS_KEY):
                 self.cfg = {**cfg, CREDITS_KEY: rows}
-        self.datasets = LazyDatasets(self.data)
+        self.datasets = datasets or LazyDatasets(self.data)
         if train_dataset is not None:
             self.datasets.replace("train", train_dataset)
         self.feature_cache = FeatureCache(self._count_images, log_rank_zero)
@@ -122,25 +122,24 @@ class Job:
         check_shapes(cfg)
         metrics: dict[str, Any] = {}
         self.left_out: list[str] = []
-        _show_status("reading the data ...")
         if cfg.get("evaluate"):  # find mistakes there before training, not after it
             metrics, self.left_out = applicable_metrics(build_metrics(cfg), self.datasets)
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         for name in ("train", "val"):
             self.datasets(name)
-        _show_status("building the model ...")
+        show_status("building the model ...")
         torch.manual_seed(self.settings.seed)
-        with explain_misfits(cfg):
+        with explain_misfits(cfg), LoadedTensors() as loaded:
             pipeline = build_model(cfg, to_fill=resume is not None)
         build_losses = build_initialized if resume is None else build  # a checkpoint has theirs
         losses = build_losses(cfg.get("losses", {}), "losses", "losses")
         transforms = build_initialized(list(self.data.transforms), "data.transforms", "transforms")
         if resume is None:
             self.warnings = dry_run(cfg, self.datasets, metrics, draws) if trial_step else ()
-            self.cfg, self.init_notes = load_initial_weights(
-                pipeline, cfg, self.init_root, find_weights
-            )
+            with loaded:
+                self.cfg, notes = load_initial_weights(pipeline, cfg, self.init_root, find_weights)
+            self.init_notes = notes + describe_random_parts(pipeline, cfg, loaded.find(pipeline))
         else:  # the metrics may have changed since the trial step
             check_metrics(pipeline, metrics)
         self.module = TrainModule(
@@ -150,7 +149,7 @@ class Job:
         self.feature_cache.precision = self._select_precision()
         self.ema: AveragedModel | None = None
         if self.state is not None:
-            self._check_state(self.state, str(resume))
+            job_state.check(self, self.state, str(resume))
 
     @property
     def trainee(self) -> TrainModule:
@@ -170,31 +169,9 @@ class Job:
 
     def _count_images(self) -> int:
         """Return how many different images the run passes to a frozen backbone."""
-        count = count_scored_images(self.cfg, self.datasets) if self.scored else 0
-        if self.datasets("train") is None:
-            return count
-        items = training_items(self.datasets, self.settings.seed)
-        batch = to_batch(collate([items[0]]), torch.device("cpu"), self.module.transforms)
-        views = [x for x in (batch.source, batch.driving, batch.warped) if x is not None]
-        per_item = 1  # without data.views, only unchanged images are cached
-        if views and self.data.views is not None and not self._are_plain_frames(views, items[0]):
-            per_item = self.data.views * len({view.numpy().tobytes() for view in views})
-        elif views and self.data.views and not views[0].equal(views[-1]):
-            # with data.train_size, the sources are mostly no items themselves
-            num_unused = len(self.datasets("train")) - len(items.item_indices)
-            count += min(num_unused, self.data.views * len(items.item_indices))
-        if self.scored and self.data.fit == self.data.train and not self.module.transforms:
-            per_item -= 1  # already counted
-        return count + len(items.item_indices) * per_item
-
-    def _are_plain_frames(self, views: list[Tensor], item: Mapping[str, Any]) -> bool:
-        """Return whether an item's views are frames of its clip as they are, which items share."""
-        plain = to_batch(collate([item]), torch.device("cpu"), ())
-        frames = [x[0] for x in (plain.source, plain.driving) if x is not None]
-        if not all(any(map(image.equal, frames)) for view in views for image in view):
-            return False
-        draws = (self.datasets("train").sample(0, np.random.default_rng(seed)) for seed in range(3))
-        return len({np.asarray(each["target"]).tobytes() for each in draws}) == 1
+        scored = count_scored_images(self.cfg, self.datasets) if self.scored else 0
+        transforms, seed = self.module.transforms, self.settings.seed
+        return scored + count_training_views(self.datasets, transforms, seed, self.scored)
 
     def evaluated(self) -> nn.Module:
         """Return the pipeline to evaluate: the averaged one if the run keeps an average.
@@ -217,16 +194,9 @@ class Job:
 
     def gather(self) -> None:
         """Update the unsharded copy of a sharded pipeline; all processes must call this."""
-        weights = self._gather_state(self.module.pipeline.state_dict())
+        weights = job_state.gather(self, self.module.pipeline.state_dict())
         if self._unsharded is not None:
             self._unsharded.load_state_dict(weights)
-
-    def _gather_state(self, state: Any) -> Any:
-        if not self.sharded:
-            return state
-        from registry.training.fsdp import gather_state_dict
-
-        return gather_state_dict(state)
 
     def score(self, *, together: bool = False) -> list[dict[str, Any]]:
         """Evaluate the last weights and write ``metrics.json``.
@@ -267,31 +237,8 @@ class Job:
 
     def save(self, runner: Any, iteration: int) -> None:
         """Write ``last.pth``, including the random generators and buffers of every rank."""
-        rank_state = {"random": checkpoint.get_rng_state(), "buffers": dict(self._local_buffers())}
-        rank_states: list[Any] = [rank_state]
-        if dist.is_initialized():
-            rank_states = [None] * runner.world_size
-            dist.all_gather_object(rank_states, rank_state)
-        model = self._gather_state(self.module.state_dict())
-        optimizer = self._gather_state(runner.optim_wrapper.optimizer.state_dict())
         self.iteration = iteration
-        if runner.rank == 0:
-            state = {
-                "iteration": iteration,
-                "config": json.dumps(self.cfg),
-                "model": model,
-                "ema": self.ema.module.state_dict() if self.ema is not None else None,
-                "ema_count": int(self.ema.n_averaged) if self.ema is not None else 0,
-                "optimizer": optimizer,
-                "ranks": rank_states,
-                PRECISION_KEY: self.feature_cache.precision,
-                "batch": self.settings.batch_size * runner.world_size,
-                "hooks": save_hook_state(runner, model, iteration),
-                "stopped_early": runner.train_loop.stop_training,
-            }
-            checkpoint.save(state, self.work_dir / "last.pth")
-        if dist.is_initialized():
-            dist.barrier()  # another rank may read the file next
+        job_state.save(self, runner)
 
     def save_weights(self, iteration: int, name: str) -> None:
         """Write only the weights to evaluate; the file cannot be resumed from."""
@@ -303,93 +250,9 @@ class Job:
         """Restore model, average, optimizer and generators; return the checkpoint's iteration."""
         assert self.state is not None
         state, self.state = self.state, None
-        optimizer = runner.optim_wrapper.optimizer
-        current = self.module.state_dict()
-        self.module.load_state_dict(
-            {k: self._match_layout(current[k], v) for k, v in state["model"].items()}
-        )
-        parameters = [p for group in optimizer.param_groups for p in group["params"]]
-        for index, moments in state["optimizer"]["state"].items():
-            # sharding is a collective call, so all ranks must use the same order
-            for key, value in moments.items():
-                if key != "step" and getattr(value, "shape", None) == parameters[index].shape:
-                    moments[key] = self._match_layout(parameters[index], value)
-        if self.ema is not None:
-            self.ema.module.load_state_dict(state["ema"])
-            self.ema.n_averaged.fill_(state["ema_count"])
-        groups = optimizer.state_dict()["param_groups"]  # rates and betas may change on resuming
-        if get_optimizer_config(self.cfg):
-            groups = resumed_groups(state["optimizer"]["param_groups"], groups)
-        optimizer.load_state_dict({**state["optimizer"], "param_groups": groups})
-        rank_states = state["ranks"]
-        rank_state = rank_states[runner.rank % len(rank_states)]
-        self.module.load_state_dict(rank_state["buffers"], strict=False)
-        load_hook_state(runner, state)
-        if runner.rank < len(rank_states):  # an added process keeps its freshly seeded generator
-            checkpoint.set_rng_state(rank_state["random"])
+        job_state.restore(self, state, runner)
         self.iteration = int(state["iteration"])
         return self.iteration
-
-    def _match_layout(self, reference: Tensor, saved: Tensor) -> Tensor:
-        """Return a saved tensor with the memory layout, or the sharding, of ``reference``.
-
-        Fused Adam needs weights and moments in the same memory layout.
-        """
-        if not self.sharded:
-            return torch.empty_like(reference).copy_(saved)
-        from registry.training.fsdp import shard_like
-
-        return shard_like(saved, reference)
-
-    def _check_state(self, state: dict[str, Any], file: str) -> None:
-        """Check the tensors of a checkpoint against model and optimizer, before anything changes.
-
-        Raises:
-            ConfigError: a tensor is missing, unexpected, or of another shape or type.
-        """
-        model_state, pipeline = self.module.state_dict(), self.module.pipeline
-        saved_names = set(state["model"])
-        state["model"] = checkpoint.upgrade_state_dict(self.module, state["model"])
-        checkpoint.check_state_dict(state["model"], model_state, file)
-        if self.settings.ema is not None:
-            state["ema"] = checkpoint.upgrade_state_dict(pipeline, state.get("ema") or {})
-            checkpoint.check_state_dict(state["ema"], pipeline.state_dict(), f"{file}, 'ema'")
-        # a buffer that the upgrade has renamed or added comes from the first process
-        rank_state = state["ranks"][get_rank() % len(state["ranks"])]
-        outdated = saved_names - model_state.keys()
-        rank_state["buffers"] = {
-            k: v for k, v in rank_state["buffers"].items() if k not in outdated
-        }
-        buffers = {name: value for name, value in self._local_buffers() if name in saved_names}
-        checkpoint.check_state_dict(rank_state["buffers"], buffers, f"{file}, 'ranks'")
-        check_optimizer_state(state["optimizer"], self.module, self.settings, file, self.cfg)
-
-    def _keep_global_batch_size(self, state: Mapping[str, Any], file: Path) -> None:
-        """Divide the batch of a resumed run between the processes, whose number may have changed.
-
-        Raises:
-            ConfigError: the batch size is not divisible by the number of processes.
-        """
-        saved_world_size, world_size = len(state["ranks"]), get_dist_info()[1]
-        global_size = state.get("batch") or self.settings.batch_size * saved_world_size
-        local_size, remainder = divmod(global_size, world_size)
-        if remainder:
-            raise ConfigError(
-                f"{file} has {global_size} items in a batch, which {world_size} processes cannot "
-                f"share evenly; it was written by {saved_world_size}. Start another number."
-            )
-        if world_size != saved_world_size:
-            log_rank_zero(
-                f"processes: {world_size} instead of {saved_world_size}, {local_size} items each, "
-                "so the same batches"
-            )
-        self.settings = replace(self.settings, batch_size=local_size)
-
-    def _local_buffers(self) -> Iterator[tuple[str, Tensor]]:
-        saved = self.module.state_dict()
-        for name, _ in self.module.named_buffers():
-            if name in saved:
-                yield name, saved[name].cpu()
 
 
 def _copy_buffers_of_first_process(module: nn.Module) -> None:
@@ -404,14 +267,3 @@ def _copy_buffers_of_first_process(module: nn.Module) -> None:
 def _name_scores(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
     """Return the test scores as ``test_PROTOCOL``, like the ``val_PROTOCOL`` of validation."""
     return {f"test_{row['protocol']}": row["value"] for row in rows if row["value"] is not None}
-
-
-def _show_status(text: str) -> None:
-    if get_rank() == 0:
-        progress.write_status(text)
-
-
-def log_rank_zero(text: str) -> None:
-    """Write a line to stderr; in a distributed run, only the first process does."""
-    if get_rank() == 0:
-        progress.write_line(text)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import MISSING, fields
 from pathlib import Path
 from typing import Any
@@ -12,12 +12,10 @@ import torch
 
 from registry._compat.configs import matches_groups, translate_config
 from registry._compat.former_recipe import FORMERLY_IGNORED, as_stored
-from registry.config import init_from
 from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from registry.training.custom_hooks import hook_nodes
 from registry.training.lr_schedule import lr_factor
 from registry.training.optimizer import build_optimizer, get_optimizer_config
 
@@ -50,73 +48,31 @@ def config_difference(
         old, new: resolved configs.
         whole_run: compare finished runs; otherwise only what must not change during a run.
     """
-
-    def relevant_values(cfg: Mapping[str, Any]) -> dict[str, Any]:
-        values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
-        data, settings = dict(cfg.get("data") or {}), effective_train_section(cfg)
-        wrapper = runner_settings(cfg).get("optim_wrapper", {})
-        # the optimizer's state and its groups depend on these
-        optimizer = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
-        values["optim_wrapper.optimizer"] = optimizer
-        values["optim_wrapper.paramwise_cfg"] = wrapper.get("paramwise_cfg") or {}
-        if whole_run:
-            values["optim_wrapper.clip_grad"] = wrapper.get("clip_grad")
-            values["param_scheduler"] = as_list(runner_settings(cfg).get("param_scheduler"))
-        for key in ("train", "prior", "prior_size", "annotated", "transforms"):
-            values[f"data.{key}"] = data.get(key)
-        for field in fields(Train):
-            if field.name in FIXED_ON_RESUME or (whole_run and field.name not in RUNTIME_SETTINGS):
-                default = (
-                    field.default if field.default_factory is MISSING else field.default_factory()
-                )
-                values[f"train.{field.name}"] = settings.get(field.name, default)
-        return values
-
-    new = as_stored(new, old)
-    old_values, new_values = (
-        json.loads(json.dumps(relevant_values(translate_config(cfg)))) for cfg in (old, new)
-    )
+    old_values = relevant_values(old, whole_run=whole_run)
+    new_values = relevant_values(as_stored(new, old), whole_run=whole_run)
     return next((key for key in old_values if old_values[key] != new_values[key]), None)
 
 
-def untrained_init_configs(
-    cfg: Mapping[str, Any], work_dir: Path, init_root: Path | None = None
-) -> Iterator[tuple[str, Path, dict[str, Any]]]:
-    """Yield name, folder and config of each init config (``train.init``) not yet trained.
-
-    Args:
-        cfg: resolved config; an init config that is not in its ``origins`` must already be trained.
-        work_dir: folder of its run.
-        init_root: holds the folders of the init configs; by default, they are beside ``work_dir``.
-
-    Raises:
-        ConfigError: a folder holds a run with other settings.
-    """
-    for name in init_from.init_config_names(cfg):
-        folder, init_cfg = (init_root or work_dir.parent) / name, cfg.get("origins", {}).get(name)
-        if init_cfg is None:
-            continue
-        config_file, last = folder / "config.json", folder / "last.pth"
-        saved_cfg = (
-            json.loads(config_file.read_text(encoding="utf-8"))
-            if config_file.is_file()
-            else init_cfg
-        )
-        if changed := config_difference(saved_cfg, init_cfg, whole_run=True):
-            raise ConfigError(
-                f"train.init: {folder} was trained with a different {changed}. Move that folder "
-                "away, or use a --work-dir in another folder."
-            )
-        init_cfg = dict(as_stored(init_cfg, saved_cfg))
-        if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
-            yield name, folder, init_cfg
-
-
-def _is_finished(state: Mapping[str, Any], cfg: Mapping[str, Any]) -> bool:
-    if state.get("stopped_early"):  # with other hooks, it may go on
-        old, new = (hook_nodes(each) for each in (json.loads(state["config"]), cfg))
-        return json.dumps(old) == json.dumps(new)
-    return bool(state.get("iteration") == cfg["train"]["iterations"])
+def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any]:
+    """Return what :func:`config_difference` compares, by key, as JSON would store it."""
+    cfg = translate_config(cfg)
+    values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
+    data, settings = dict(cfg.get("data") or {}), effective_train_section(cfg)
+    wrapper = runner_settings(cfg).get("optim_wrapper", {})
+    # the optimizer's state and its groups depend on these
+    optimizer = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
+    values["optim_wrapper.optimizer"] = optimizer
+    values["optim_wrapper.paramwise_cfg"] = wrapper.get("paramwise_cfg") or {}
+    if whole_run:
+        values["optim_wrapper.clip_grad"] = wrapper.get("clip_grad")
+        values["param_scheduler"] = as_list(runner_settings(cfg).get("param_scheduler"))
+    for key in ("train", "prior", "prior_size", "annotated", "transforms"):
+        values[f"data.{key}"] = data.get(key)
+    for field in fields(Train):
+        if field.name in FIXED_ON_RESUME or (whole_run and field.name not in RUNTIME_SETTINGS):
+            default = field.default if field.default_factory is MISSING else field.default_factory()
+            values[f"train.{field.name}"] = settings.get(field.name, default)
+    return dict(json.loads(json.dumps(values)))
 
 
 def check_resumable(

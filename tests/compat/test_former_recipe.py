@@ -10,8 +10,9 @@ from registry._compat.former_recipe import with_stored_recipe
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from registry.training.resume_checks import config_difference, untrained_init_configs
+from registry.training.resume_checks import config_difference
 from registry.training.runner import train
+from registry.training.stages import untrained_init_configs
 from tests.support.paths import ROOT
 from zoo.models.publishing.package_run import _find_overrides
 

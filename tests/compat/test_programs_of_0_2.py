@@ -8,8 +8,8 @@ from components.data.store.writer import prepare
 from components.readers.video import Video
 from registry import ConfigError, load_config, train
 from registry._compat import former_recipe
-from registry.training.preflight import check_inputs
 from tests.support.readers.walking_mouse import write_frames
+from tests.support.runs import check_inputs
 from zoo.cli import main
 
 

@@ -9,8 +9,9 @@ import pytest
 from components.data.media.video_writer import write_video
 from registry import ConfigError, load_config
 from registry.io import checkpoint
-from registry.training.resume_checks import config_difference, untrained_init_configs
+from registry.training.resume_checks import config_difference
 from registry.training.runner import train
+from registry.training.stages import untrained_init_configs
 from tests.support.paths import ROOT
 from tests.support.pretrained import RESNET18
 

@@ -208,7 +208,10 @@ def test_one_file_knows_the_runner_of_mmengine():
         modules = (m for m in imports(tree) if not m.startswith(independent))
         return any(module.startswith("mmengine.runner") for module in modules)
 
-    assert files_that(knows, FILES) == {"registry/training/runner.py", "registry/training/loop.py"}
+    assert files_that(knows, FILES) == {
+        "registry/training/mmengine_runner.py",
+        "registry/training/loop.py",
+    }
 
 
 def test_datasets_do_not_import_torch():

@@ -10,6 +10,8 @@ import sys
 from pathlib import Path
 
 from registry import load_config
+from registry.training.preflight import try_stages
+from registry.training.stages import Stage, list_stages
 from tests.support import processes
 from tests.support.paths import ROOT
 
@@ -154,3 +156,9 @@ def on_terminal(words: list[str], columns: int = 80) -> tuple[int, str]:
         pass
     os.close(ours)
     return process.wait(), shown.decode().replace("\r\n", "\n")
+
+
+def check_inputs(cfg, work_dir, resuming):
+    """Do all that precedes the first step of a run, except its own trial step."""
+    stage = Stage(cfg, work_dir, work_dir.parent, trial_step=False, is_new=not resuming)
+    try_stages([stage] if resuming else list_stages(stage))

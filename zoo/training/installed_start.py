@@ -14,7 +14,7 @@ from registry.config import init_from
 from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from registry.training.job import log_rank_zero
+from registry.runtime.distributed import log_rank_zero
 from registry.training.resume_checks import RUNTIME_SETTINGS
 from registry.training.work_dir import find_resume_checkpoint
 from zoo.catalog import index

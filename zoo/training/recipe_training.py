@@ -28,9 +28,9 @@ from registry.runtime.device import select_device
 from registry.runtime.distributed import leave_together
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.initial_weights import load_initial_weights
-from registry.training.preflight import check_inputs, try_pending_runs
-from registry.training.resume_checks import untrained_init_configs
-from registry.training.runner import train, training_context
+from registry.training.preflight import try_stages
+from registry.training.runner import train_init_stages, training_context
+from registry.training.stages import Stage, find_init_dirs, list_stages
 from registry.training.work_dir import find_resume_checkpoint, load_pipeline
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.loop import Chain
@@ -80,15 +80,13 @@ def train_recipe(
             load_config(work_dir / "config.json"),
         )
         if not is_finished:
-            _check_recipe(cfg, work_dir)
-            for _, folder, part in untrained_init_configs(cfg, work_dir):
-                train(part, folder, resume="auto", launcher=launcher, find_weights=initial_weights)
+            train_init_stages(_try_recipe(cfg, work_dir), launcher, initial_weights)
         with leave_together():
             if get_rank() != 0:
                 return []
             if not is_finished:
                 provenance.update_record(work_dir, command="train", recipe=None)
-                _assemble(deepcopy(cfg), work_dir.parent / pixels, work_dir)
+                _assemble(deepcopy(cfg), find_init_dirs(cfg, work_dir.parent)[pixels], work_dir)
                 provenance.update_record(work_dir, recipe=cfg)
             return _score(work_dir)
 
@@ -116,24 +114,24 @@ def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path) -> None:
         write_run({"iteration": 0, "config": json.dumps(cfg, indent=2), "model": weights}, work_dir)
 
 
-def _check_recipe(cfg: Mapping[str, Any], work_dir: Path) -> None:
-    """Find the mistakes of a recipe before its parts are trained, which takes hours."""
+def _try_recipe(cfg: Mapping[str, Any], work_dir: Path) -> list[Stage]:
+    """Return the stages of a recipe, whose mistakes must be found before hours of training."""
     if (work_dir / "last.pth").is_file() and "recipe" not in provenance.read_record(work_dir):
         raise ConfigError(f"{work_dir} holds a run of another config. Give another --work-dir.")
     try:
-        check_inputs(cfg, work_dir, resuming=False, find_weights=initial_weights)
+        stages = list_stages(Stage(cfg, work_dir, work_dir.parent))
         crops = LazyDatasets(parse_section(cfg, "data"))("train")
         if crops is None or not crops.keypoint_names:
             raise ConfigError("data.train: a recipe needs labelled crops to calibrate its scores.")
         if cfg.get("presence_frames"):
             read_coco(Path(cfg["presence_frames"]))
-        try_pending_runs(cfg, work_dir, work_dir.parent, initial_weights)
+        try_stages(stages, initial_weights)
     except (ConfigError, OSError) as error:
         if cfg.get("data_command") and isinstance(error.__cause__ or error, FileNotFoundError):
             advice = f"The data of this config are written by: {cfg['data_command']}"
             raise ConfigError(f"{error}\n{advice}") from error
         raise
-    build_model(cfg, to_fill=True)
+    return stages
 
 
 def _assemble(cfg: dict[str, Any], pixel_run: Path, work_dir: Path) -> None:

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from registry import ConfigError, build, load_config
+from registry.composition.misfit import find_parts
 from registry.config.options import parse_options
 
 MODEL = "model = dict(encoder=dict(width=width))"
@@ -138,3 +139,16 @@ def test_a_saved_config_runs_no_init_file():
     cfg = load_config("imm_puppets")
     cfg["train"]["init"] = {"encoder": child("mine.py", "imm_puppets", "raise RuntimeError")}
     assert "origins" not in load_config(cfg)
+
+
+@pytest.mark.slow
+def test_a_pretrained_network_inherits_neither_the_name_nor_the_weights_of_another():
+    cfg = load_config("bkind_puppets", {"model.encoder.type": "encoders/pretrained"})
+    parts = find_parts(cfg["model"]).values()
+    [backbone] = [node for node in parts if node["type"] == "encoders/pretrained"]
+    assert not {"name", "weights"} & backbone.keys()
+
+
+def test_what_a_new_part_inherits_is_noted():
+    cfg = load_config("keypointgan_puppets", {"losses.frame_difference.type": "losses/pixel"})
+    assert cfg["worked_out"][-1] == "losses.frame_difference: losses/pixel inherits weight=200.0"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import reduce
 
 import pytest
 import torch
@@ -148,7 +149,7 @@ def test_training_from_python_trains_the_origins_with_the_same_skeleton(chain, t
     ]
     names = ("second", "regressor")
     assert fragment == [
-        f"train.init: training {name} first, for the initial weights" for name in names
+        f"train.init: training {name} first, for the initial weights" for name in names[::-1]
     ]
     folders = [tmp_path / "runs" / name for name in (*names, "third")]
     saved = [json.loads((folder / "config.json").read_text()) for folder in folders]
@@ -163,12 +164,80 @@ def test_training_from_python_trains_the_origins_with_the_same_skeleton(chain, t
     again = tmp_path / "runs/again"
     train(load_config(chain, options), again)
     assert "train.init: training" not in capsys.readouterr().out
-    with pytest.raises(ConfigError) as caught:
-        train(load_config(chain), tmp_path / "runs/other")
-    assert str(caught.value) == (
-        f"train.init: {folders[0]} was trained with a different model. Move that folder away, "
-        f"or use a --work-dir in another folder."
-    )
+
+
+@pytest.mark.slow
+def test_each_variant_of_an_init_config_has_a_folder_of_its_own(chain, tmp_path):
+    runs = tmp_path / "runs"
+    longer = {"origins.second.origins.regressor.train.iterations": 3, "train.lr": 0.0}
+    train(load_config(chain), runs / "plain")
+    kept = {file: file.read_bytes() for file in runs.glob("*/last.pth")}
+    for name in ("longer", "again"):
+        job = train(load_config(chain, longer), runs / name)
+    assert {file: file.read_bytes() for file in kept} == kept
+    [regressor], [second] = runs.glob("regressor-*"), runs.glob("second-*")
+    assert checkpoint.load(regressor / "last.pth")["iteration"] == 3
+    stored = checkpoint.load(second / "last.pth")["model"]
+    for name, value in job.module.named_parameters():
+        assert torch.equal(value, stored[name])
+
+
+@pytest.mark.slow
+def test_each_stage_is_tried_once_before_any_is_trained(chain, tmp_path, monkeypatch):
+    events = []
+
+    def try_stage(cfg, *_):
+        events.append((cfg["train"].get("init"), list(tmp_path.rglob("last.pth"))))
+        return []
+
+    for module in ("preflight", "job"):
+        monkeypatch.setattr(f"registry.training.{module}.dry_run", try_stage)
+    train(load_config(chain), tmp_path / "runs/third")
+    inits = [{"bottleneck": "second"}, {"bottleneck": "regressor"}, None]
+    assert events == [(init, []) for init in inits]
+
+
+CHANGES = [
+    ("keypointgan_puppets", "model.rasterizer.squared", True, "model.rasterizer.squared"),
+    ("keypointgan_puppets", "data.prior.seed", 5, "data.prior.seed"),
+    ("keypointgan_puppets", "train.seed", 5, "train.seed"),
+    ("forecast_video", "width", 8, "width"),
+    ("forecast_video", "data.train.frame_dataset.root", "my/clips", "data.train.root"),
+    ("forecast_video", "data.train.frame_dataset.crop", [1, 2, 30, 40], "data.train.crop"),
+    ("forecast_video", "data.train.frame_dataset.fit", "pad", "data.train.fit"),
+    (
+        "forecast_puppets",
+        "model.image_pipeline.bottleneck.type",
+        "bottlenecks/separable",
+        "model.bottleneck.type",
+    ),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("base", "key", "value", "place"), CHANGES)
+def test_an_option_a_child_and_its_child_reach_the_init_config(base, key, value, place, tmp_path):
+    first, *others = key.split(".")
+    nested = reduce(lambda inner, name: {name: inner}, reversed(others), value)
+    child = write_config(tmp_path, "child.py", f"_base_ = {base!r}\n{first} = {nested!r}\n")
+    grandchild = write_config(tmp_path, "grandchild.py", "_base_ = 'child.py'\n")
+    for cfg in (load_config(base, {key: value}), load_config(child), load_config(grandchild)):
+        (origin,) = cfg["origins"].values()
+        assert leaves(origin)[place] == value
+
+
+def test_a_childs_change_that_the_init_config_refuses_is_noted(tmp_path):
+    write_config(tmp_path, "regressor.py", REGRESSOR.replace("encoders/stem", "encoders/imm"))
+    write_config(tmp_path, "run.py", RUN)
+    text = "_base_ = 'run.py'\nmodel = dict(bottleneck=dict(encoder=dict(norm='batch')))\n"
+    cfg = load_config(write_config(tmp_path, "child.py", text))
+    assert "norm" not in cfg["origins"]["regressor"]["model"]["bottleneck"]["encoder"]
+    assert "model.bottleneck.encoder.norm" in cfg["worked_out"][-1]
+
+
+def test_only_an_option_that_names_its_files_makes_a_dataset_required():
+    assert load_config("fomm_video", {"data.test.fit": "pad"})["data"]["optional"] == ["test"]
+    assert load_config("fomm_video", {"data.test.root": "clips"})["data"]["optional"] == []
 
 
 def test_an_option_adds_a_part_to_start_from(tmp_path):

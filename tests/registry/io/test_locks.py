@@ -15,7 +15,7 @@ from torch import distributed as dist
 
 from registry import ConfigError
 from registry.io import checkpoint, locks
-from registry.training import runner
+from registry.training import mmengine_runner
 from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
 from tests.support.platforms import posix_only
@@ -197,7 +197,7 @@ def test_a_refused_training_changes_nothing(tmp_path, tiny_run, name):
 def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, tiny_run, monkeypatch):
     work = shutil.copytree(tiny_run, tmp_path / "work")
     before = content(work)
-    monkeypatch.setattr("registry.training.job.get_dist_info", lambda: (0, 3))
+    monkeypatch.setattr("registry.training.job_state.get_dist_info", lambda: (0, 3))
     with pytest.raises(
         ConfigError,
         match="which 3 processes cannot share evenly",
@@ -274,13 +274,13 @@ def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, tiny_run):
 def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
     observed = []
 
-    class Watched(runner._QuietRunner):
+    class Watched(mmengine_runner._QuietRunner):
         def __init__(self, **kwargs):
             super().__init__(**kwargs)
             observed.extend(path.name for path in (tmp_path / "work").rglob("*"))
             assert Path(self.work_dir).is_dir()
 
-    monkeypatch.setattr(runner, "_QuietRunner", Watched)
+    monkeypatch.setattr(mmengine_runner, "_QuietRunner", Watched)
     train(tiny_config(tmp_path), tmp_path / "work")
     assert observed == [".claim"]
 

@@ -18,10 +18,10 @@ from registry.data.feature_cache import FeatureCache
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
 from registry.roles import DATASETS
-from registry.training.preflight import check_inputs
 from registry.training.runner import train
 from tests.support import processes
 from tests.support.readers import bbc_pose, celeba, deepfashion, simple_h36m
+from tests.support.runs import check_inputs
 from zoo.cli import main
 
 POINTS = np.array([[[4.0 + t, 5], [9, 10.0 + t]] for t in range(4)])

@@ -17,7 +17,7 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime import device, distributed
 from registry.runtime.device import fast_bfloat16, select_device, use_device
-from registry.training import runner
+from registry.training import mmengine_runner, runner
 from zoo.benchmark.step_server import StepServer
 from zoo.training.process_pool import worker_environments
 
@@ -167,7 +167,7 @@ def test_mps_random_state_is_saved_and_ignored_on_other_devices(apple_silicon, m
 
 def test_mmengine_does_not_move_the_model(monkeypatch):
     monkeypatch.setattr("mmengine.runner.runner.get_device", lambda: "meta")
-    single = runner._QuietRunner.__new__(runner._QuietRunner)
+    single = mmengine_runner._QuietRunner.__new__(mmengine_runner._QuietRunner)
     single._distributed = False
     model = single.wrap_model({"type": "MMDistributedDataParallel"}, nn.Linear(1, 1))
     assert model.weight.device == torch.device("cpu")
@@ -185,9 +185,9 @@ def test_one_visible_gpu_with_local_rank_3(one_gpu, monkeypatch):
 def test_sync_batch_norm_keeps_fused_activations(monkeypatch):
     from timm.layers import BatchNormAct2d
 
-    monkeypatch.setattr(runner, "MMDistributedDataParallel", SimpleNamespace)
+    monkeypatch.setattr(mmengine_runner, "MMDistributedDataParallel", SimpleNamespace)
     model, x = nn.Sequential(BatchNormAct2d(1)), torch.linspace(-1, 1, 4).view(1, 1, 2, 2)
-    converted = runner.wrap_distributed(model, sync_batch_norm=True).module.eval()
+    converted = mmengine_runner.wrap_distributed(model, sync_batch_norm=True).module.eval()
     assert isinstance(converted[0], nn.SyncBatchNorm)
     torch.testing.assert_close(converted(x), x.relu())
 

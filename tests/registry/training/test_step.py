@@ -15,7 +15,7 @@ from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
 from registry import ConfigError, load_config
 from registry.config.sections import Train
 from registry.io import checkpoint
-from registry.training import runner
+from registry.training import mmengine_runner
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper
 from tests.support.runs import write_config
@@ -121,15 +121,19 @@ def test_the_work_directory_holds_only_our_files(tmp_path):
 def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
     asked, cuda, expected, monkeypatch, tmp_path
 ):
-    monkeypatch.setattr(runner, "select_device", lambda: torch.device("cuda" if cuda else "cpu"))
+    monkeypatch.setattr(
+        mmengine_runner, "select_device", lambda: torch.device("cuda" if cuda else "cpu")
+    )
     rest = {"rank": 1, "message_hub": None, "logger": SimpleNamespace(handlers=[])}
-    monkeypatch.setattr(runner, "_QuietRunner", lambda **given: SimpleNamespace(**rest, **given))
+    monkeypatch.setattr(
+        mmengine_runner, "_QuietRunner", lambda **given: SimpleNamespace(**rest, **given)
+    )
     settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
     pipeline = SimpleNamespace(pipeline=None)
     job = SimpleNamespace(settings=settings, module=pipeline, work_dir=tmp_path, sharded=False)
     job.cfg, job.runner_settings, job.progress = {}, {}, None
     optimizer = torch.optim.SGD([torch.zeros(1)])
-    made = runner.make_runner(job, optimizer, loader=[], hooks=[], world_size=2)
+    made = mmengine_runner.make_runner(job, optimizer, loader=[], hooks=[], world_size=2)
     assert made.launcher == "pytorch"
     assert made.cfg.get("sync_bn") == expected
 

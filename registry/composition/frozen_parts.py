@@ -1,0 +1,70 @@
+"""Warnings of frozen parts whose weights cannot be right, since training will not correct them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from torch import Tensor, nn
+
+from registry.composition.misfit import find_parts, get_node
+
+LOADING_ARGUMENTS = ("weights", "init_cfg")  # they say where a network began, not what it does
+
+
+def describe_random_parts(
+    pipeline: nn.Module, cfg: Mapping[str, Any], loaded: Sequence[Tensor]
+) -> list[str]:
+    """Warn of each frozen part of a config's model most of whose parameters are not ``loaded``."""
+    modules = dict(pipeline.named_modules(prefix="model"))
+    loaded_ids = set(map(id, loaded))
+    random: list[str] = []
+    for key in find_parts(cfg["model"]):
+        is_named = key.startswith(tuple(f"{outer}." for outer in random))
+        if key in modules and _is_frozen(modules[key]) and not is_named:
+            is_loaded = [id(parameter) in loaded_ids for parameter in modules[key].parameters()]
+            if is_loaded.count(False) > is_loaded.count(True):
+                random.append(key)
+    return [
+        f"warning: {key} is frozen, and so keeps its random weights. Name trained ones in "
+        f"train.init.{key.removeprefix('model.')}, or in its argument weights if it has one."
+        for key in random
+    ]
+
+
+def describe_changed_part(
+    module: nn.Module, cfg: Mapping[str, Any], key: str, trained: Any, source: str
+) -> list[str]:
+    """Warn of each setting of a frozen part with which its weights were not trained.
+
+    Args:
+        module: the part.
+        cfg, key: its config, and its dotted key there.
+        trained: the config of the part whose weights it got; None if that is unknown.
+        source: where these weights come from.
+    """
+    if trained is None or not _is_frozen(module):
+        return []
+    own, trained = json.loads(json.dumps([get_node(cfg, key), trained]))  # tuples become lists
+    return [
+        f"warning: {path} is {value!r}, but {source} was trained with {other!r}. That part is "
+        "frozen, so it cannot adapt."
+        for path, value, other in _iter_differences(own, trained, key)
+    ]
+
+
+def _iter_differences(own: Any, other: Any, path: str) -> Iterator[tuple[str, Any, Any]]:
+    if not (isinstance(own, Mapping) and isinstance(other, Mapping)):
+        if own != other and own is not None:
+            yield path, own, other
+    elif own.get("type") != other.get("type"):
+        yield path, own.get("type"), other.get("type")
+    else:
+        for name in own:
+            if name in other and name not in LOADING_ARGUMENTS:
+                yield from _iter_differences(own[name], other[name], f"{path}.{name}")
+
+
+def _is_frozen(module: nn.Module) -> bool:
+    return {parameter.requires_grad for parameter in module.parameters()} == {False}

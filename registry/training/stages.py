@@ -1,0 +1,155 @@
+"""The stages of a training: the init configs that are not yet trained, and then the config."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from registry._compat.former_recipe import as_stored, config_to_resume
+from registry.config import init_from
+from registry.config.sections import is_recipe
+from registry.data.loader import LazyDatasets
+from registry.io import checkpoint, provenance
+from registry.runtime.distributed import log_rank_zero
+from registry.training.custom_hooks import hook_nodes
+from registry.training.resume_checks import config_difference, relevant_values
+from registry.training.work_dir import find_resume_checkpoint
+
+DIGEST_LENGTH = 8  # hexadecimal digits in the name of a folder
+
+Config = Mapping[str, Any]
+
+
+@dataclass(slots=True)
+class Stage:
+    """One config to train in one folder.
+
+    Attributes:
+        cfg, work_dir, init_root, resume, command, trial_step: as for ``registry.train``.
+        draws: it ends by drawing its results.
+        prefix: of its keys in ``--cfg-options``, such as ``origins.NAME.``.
+        is_new: it has no checkpoint to continue from.
+        pending: the folders of its init configs that are still to be trained, by name.
+        datasets: those that its trial has built, if it is the next to train.
+        warnings: those of its trial.
+        messages: lines for its log, which is written only once all checks have passed.
+    """
+
+    cfg: Config
+    work_dir: Path
+    init_root: Path
+    resume: str | Path | None = "auto"
+    command: str = "train"
+    trial_step: bool = True
+    draws: bool = False
+    prefix: str = ""
+    is_new: bool = True
+    pending: dict[str, Path] = field(default_factory=dict)
+    datasets: LazyDatasets | None = None
+    warnings: Sequence[str] = ()
+    messages: list[str] = field(default_factory=list)
+
+    def say(self, message: str) -> None:
+        """Print a line, and keep it for the log."""
+        self.messages.append(message)
+        log_rank_zero(message)
+
+
+def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list[Stage]:
+    """Return the stages in the order of their training; the last one is ``stage``.
+
+    Args:
+        stage: the one that was asked for.
+        planned: the configs of the stages that are listed already, by folder.
+
+    Raises:
+        ConfigError: a folder holds a run that would be replaced, or another command's result.
+    """
+    planned = {} if planned is None else planned
+    planned[stage.work_dir] = stage.cfg
+    file = find_resume_checkpoint(stage.work_dir, stage.resume)
+    if not (stage.work_dir / "last.pth").is_file():  # any run may go on, if its config fits
+        provenance.check_owner(stage.work_dir, stage.command, "--work-dir")
+    if file is not None and not is_recipe(stage.cfg):  # a checkpoint replaces the initial weights
+        stage.cfg = config_to_resume(stage.cfg, file, log_rank_zero)
+        stage.is_new = False
+        return [stage]
+    earlier = []
+    pending = untrained_init_configs(stage.cfg, stage.work_dir, stage.init_root, planned)
+    for name, folder, init_cfg in pending:
+        stage.pending[name] = folder
+        if folder in planned:  # another stage starts from it too
+            continue
+        if folder.name != name:
+            stage.say(f"train.init: {folder.with_name(name)} has other settings, and is kept")
+        prefix = f"{stage.prefix}{init_from.OPTION_PREFIX}{name}."
+        earlier += list_stages(Stage(init_cfg, folder, stage.init_root, prefix=prefix), planned)
+    return [*earlier, stage]
+
+
+def untrained_init_configs(
+    cfg: Config,
+    work_dir: Path,
+    init_root: Path | None = None,
+    planned: Mapping[Path, Config] | None = None,
+) -> Iterator[tuple[str, Path, dict[str, Any]]]:
+    """Yield name, folder and config of each init config of a run that is not yet trained."""
+    for name, init_cfg in _get_init_configs(cfg).items():
+        folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned or {})
+        init_cfg = dict(as_stored(init_cfg, _read_config(folder) or init_cfg))
+        last = folder / "last.pth"
+        if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
+            yield name, folder, init_cfg
+
+
+def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
+    """Return the folder of each init config that ``cfg`` holds, by name.
+
+    It is ``init_root/NAME``. If that has a run with other settings, a digest of the settings is
+    appended, so that each variant finds its own run again.
+    """
+    init_configs = _get_init_configs(cfg).items()
+    return {name: _find_init_dir(name, each, init_root, {}) for name, each in init_configs}
+
+
+def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Config]) -> Path:
+    plain = root / name
+    own = root / f"{name}-{_digest_settings(cfg)}"
+    other = planned.get(plain) or _read_config(plain)
+    is_taken = other is not None and not _trains_alike(other, cfg)
+    return own if is_taken or _read_config(own) else plain
+
+
+def _get_init_configs(cfg: Config) -> dict[str, Config]:
+    origins = cfg.get("origins", {})
+    return {name: origins[name] for name in init_from.init_config_names(cfg) if name in origins}
+
+
+def _read_config(folder: Path) -> Config | None:
+    file = folder / "config.json"
+    return json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
+
+
+def _trains_alike(stored: Config, cfg: Config) -> bool:
+    """Return whether two configs give the same weights, as far as their init configs are known."""
+    if config_difference(stored, cfg, whole_run=True):
+        return False
+    theirs, ours = _get_init_configs(stored), _get_init_configs(cfg)
+    return all(_trains_alike(theirs[name], ours[name]) for name in theirs.keys() & ours.keys())
+
+
+def _digest_settings(cfg: Config) -> str:
+    earlier = [_digest_settings(init_cfg) for init_cfg in _get_init_configs(cfg).values()]
+    text = json.dumps([relevant_values(cfg, whole_run=True), earlier], sort_keys=True)
+    return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_LENGTH]
+
+
+def _is_finished(state: Mapping[str, Any], cfg: Config) -> bool:
+    if state.get("stopped_early"):  # with other hooks, it may go on
+        old, new = (hook_nodes(each) for each in (json.loads(state["config"]), cfg))
+        return json.dumps(old) == json.dumps(new)
+    return bool(state.get("iteration") == cfg["train"]["iterations"])
