@@ -1,0 +1,88 @@
+"""The choices that make up a journey. A new one is a line in one of these tables."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields
+
+import torch
+from hypothesis import strategies as st
+
+from tests.support.journey import recordings
+from tests.support.journey.methods import METHODS, SWAPS
+
+SHAPES = {"square": 32, "tall": (48, 32), "wide": (32, 48)}  # image_size
+REGION = (12, 6, 48, 36)  # left, top, width, height
+FRAMINGS = {  # arguments of datasets/frames
+    "stretch": {},
+    "pad": {"fit": "pad"},
+    "crop": {"fit": "crop"},
+    "region": {"crop": REGION},
+    "padded region": {"crop": REGION, "fit": "pad"},
+}
+LAYOUTS = {
+    "folder": recordings.as_folder,
+    "clips": recordings.as_clips,
+    "video": recordings.as_video,
+    "prepared": recordings.as_prepared_set,
+}
+EXPORTS = {  # format -> suffix, and how a program without this library reads the file
+    "torchscript": (".pt", lambda file: torch.jit.load(file)),
+    "torch_export": (".pt2", lambda file: torch.export.load(file).module()),
+}
+# Tracing is several times as fast, but newer versions of torch lack it.
+FAST_EXPORT = "torchscript" if hasattr(getattr(torch, "jit", None), "trace") else "torch_export"
+
+# field of Journey -> its values; one that is repeated is drawn more often
+CHOICES = {
+    "method": list(METHODS),
+    "num_landmarks": [3, 5, 12],
+    "swap": [None, None, *SWAPS],
+    "swaps_in_child": [False, True],
+    "shape": list(SHAPES),
+    "framing": list(FRAMINGS),
+    "transparent": [None, None, "black", "scene"],
+    "layout": list(LAYOUTS),
+    "has_test_set": [False, True],
+    "frames_test_set": [False, True],
+    "measures_images": [True, False],
+    "export": [*[FAST_EXPORT] * 5, "torch_export"],
+    "exports_renderer": [False, False, True],
+}
+
+
+@dataclass(frozen=True, repr=False)
+class Journey:
+    """What a user has and asks for. The defaults are the plainest choices."""
+
+    method: str
+    num_landmarks: int = 3
+    swap: str | None = None
+    swaps_in_child: bool = False  # and not by an option
+    shape: str = "square"
+    framing: str = "stretch"
+    transparent: str | None = None  # what the files store under their transparent pixels
+    layout: str = "folder"
+    has_test_set: bool = False
+    frames_test_set: bool = False  # the framing is also set for the test set, even an absent one
+    measures_images: bool = True
+    export: str = FAST_EXPORT
+    exports_renderer: bool = False  # if the method has one
+
+    def __repr__(self):
+        """Return the call that repeats this journey."""
+        values = {field: getattr(self, field.name) for field in fields(self)[1:]}
+        chosen = [f"{f.name}={value!r}" for f, value in values.items() if value != f.default]
+        return f"Journey({', '.join([repr(self.method), *chosen])})"
+
+    @property
+    def is_prepared(self):
+        return self.layout == "prepared"
+
+    @property
+    def may_be_refused(self):
+        """Whether it has a part that does not fit, or crops a prepared set."""
+        crops_prepared_set = self.is_prepared and "crop" in FRAMINGS[self.framing]
+        return crops_prepared_set or self.swap in METHODS[self.method].misfits
+
+
+JOURNEYS = st.builds(Journey, **{name: st.sampled_from(CHOICES[name]) for name in CHOICES})
