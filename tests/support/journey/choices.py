@@ -85,4 +85,9 @@ class Journey:
         return crops_prepared_set or self.swap in METHODS[self.method].misfits
 
 
-JOURNEYS = st.builds(Journey, **{name: st.sampled_from(CHOICES[name]) for name in CHOICES})
+def draw_journey(random):
+    return Journey(**{name: random.choice(values) for name, values in CHOICES.items()})
+
+
+# With a strategy for each field, Hypothesis would spend most of the few draws on near copies.
+JOURNEYS = st.randoms(use_true_random=True).map(draw_journey)
