@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import torch
 from torch import Tensor, nn
+
+from registry._compat.own_count import counts_elsewhere
+from registry.typecheck import is_shipped
 
 
 class StepCounter(nn.Module):
     """A module that adds 1 to ``done`` whenever it is called in training.
 
-    The runner sets the count back between the micro-batches of one step, so a schedule does not
-    depend on ``train.micro_batches``.
+    It counts after ``forward``, which thus sees 0 in the first call. A subclass that adds to
+    ``done`` by itself is left alone. The runner sets the count back between the micro-batches of
+    one step, so a schedule does not depend on ``train.micro_batches``.
 
     Attributes:
         done: the count, a scalar. It is saved, so that a run resumes exactly.
@@ -21,6 +27,20 @@ class StepCounter(nn.Module):
     def __init__(self) -> None:
         super().__init__()
         self.register_buffer("done", torch.tensor(0))
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        cls = type(self)
+        is_built_in = is_shipped(cls)  # these count by themselves
+        if not self.training or is_built_in or counts_elsewhere(cls, StepCounter):
+            return super().__call__(*args, **kwargs)
+        count = self.done
+        self.done = count.clone()  # the backward pass may need the value that forward saw
+        try:
+            result = super().__call__(*args, **kwargs)
+            count.copy_(torch.where(self.done == count, count + 1, self.done))
+        finally:
+            self.done = count
+        return result
 
 
 def find_step_counts(model: nn.Module) -> list[Tensor]:
