@@ -10,6 +10,7 @@ from mmengine.hooks import Hook
 from components.visualization.images import write_png
 from components.visualization.panels import draw_panel
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
+from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 
 
@@ -27,6 +28,7 @@ class Panels(Hook):  # type: ignore[misc]
     def __init__(self, *, every: int, rows: int = 6) -> None:
         self.every, self.rows = every, rows
 
+    @keep_rng_state()
     def before_train(self, runner: Any) -> None:
         """Choose the frames once."""
         self.job = job = runner.job
@@ -49,6 +51,7 @@ class Panels(Hook):  # type: ignore[misc]
         return "target" in self.arrays  # for clips, the GIF at the end shows the forecast
 
     @torch.no_grad()
+    @keep_rng_state()
     def _draw(self, pipeline: Any) -> tuple[Any, bool]:
         """Return the panel, and whether it shows rendered images."""
         batch = to_batch(self.arrays, next(pipeline.parameters()).device)

@@ -21,6 +21,7 @@ from registry._compat.import_paths import keep_old_names
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.evaluation.results_table import format_results, summarize_results
+from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
 from registry.runtime.device import select_device
@@ -41,6 +42,7 @@ class Summary(Hook):  # type: ignore[misc]
     Source: none
     """
 
+    @keep_rng_state()
     def before_train(self, runner: Any) -> None:
         """Log data, size of the model, machine and plan; print their gist, and the warnings."""
         if runner.rank == 0:

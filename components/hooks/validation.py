@@ -12,6 +12,7 @@ from torch import distributed as dist
 from registry.errors import ConfigError
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.evaluation.evaluator import applicable_metrics, build_metrics
+from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 
 
@@ -32,6 +33,7 @@ class Validation(Hook):  # type: ignore[misc]
         self.every = every
         self.best = float("inf")
 
+    @keep_rng_state()
     def before_train(self, runner: Any) -> None:
         """Find the best score so far."""
         self.job = job = runner.job
@@ -67,6 +69,7 @@ class Validation(Hook):  # type: ignore[misc]
         runner.call_hook("after_val_epoch", metrics=scores[0])
         runner.call_hook("after_val")
 
+    @keep_rng_state()
     def _evaluate(self, iteration: int) -> dict[str, float]:
         """Log and return the scores by protocol, and save the weights if they are the best."""
         job, pipeline = self.job, self.job.evaluated()

@@ -13,7 +13,7 @@ import re
 import warnings
 import zipfile
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -342,6 +342,16 @@ def set_rng_state(state: Mapping[str, Any]) -> None:
             torch.cuda.set_rng_state(device_state, device)
     np.random.set_state(numpy_state)  # noqa: NPY002
     random.setstate(python_state)
+
+
+@contextmanager
+def keep_rng_state() -> Iterator[None]:
+    """Let a block, or a decorated function, draw random numbers without using up training's."""
+    state = get_rng_state()
+    try:
+        yield
+    finally:
+        set_rng_state(state)
 
 
 def _unpack_rng_state(state: Any) -> tuple[Tensor, list[Tensor], Any, Any]:
