@@ -20,6 +20,7 @@ from torch import nn
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, map_tensors
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
+from registry.evaluation.last_frame import can_score
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
@@ -73,7 +74,10 @@ def score_predictors(
     Returns:
         Predictor -> protocol -> a copy of the metric that has seen the split.
     """
-    copies = {key: {name: copy_metric(m) for name, m in metrics.items()} for key in predictors}
+    copies = {
+        key: {name: copy_metric(m) for name, m in metrics.items() if can_score(m, predictor)}
+        for key, predictor in predictors.items()
+    }
     reference_metrics = next(iter(copies.values()))
     metrics_need_fit = any(metric.fits for metric in metrics.values())
     baselines_need_fit = any(hasattr(observer, "predict") for observer in observers)

@@ -28,6 +28,7 @@ from registry.evaluation.batch_loop import (
     map_across_processes,
     score_predictors,
 )
+from registry.evaluation.last_frame import with_last_frame
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.rows import Scores, assemble_rows
@@ -126,7 +127,7 @@ def evaluate(
         check_images(datasets.built.get(split), split)
     device = next(pipeline.parameters()).device
     untrained, untrained_note = build_untrained(cfg, device)
-    pipeline_baselines = pipeline.baselines(untrained)
+    pipeline_baselines = with_last_frame(pipeline.baselines(untrained), pipeline, datasets("test"))
     networks = {"trained": pipeline, "untrained": untrained}
     if untrained_note:
         del networks["untrained"]

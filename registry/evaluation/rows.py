@@ -73,7 +73,9 @@ def assemble_rows(
 def _score_beside_baselines(name: str, scores: Scores, datasets: LazyDatasets) -> dict[str, Any]:
     """Return the part of a row that holds the values of the pipeline and of its baselines."""
     metric = scores.trained[name]
-    results = {key: copies[name].compute() for key, copies in scores.baselines.items()}
+    results = {
+        key: copies[name].compute() for key, copies in scores.baselines.items() if name in copies
+    }
     row: dict[str, Any] = {"protocol": name, "extra": {}, **metric.compute()}
     baselines: dict[str, float | None] = {}
     notes: dict[str, str] = {}
