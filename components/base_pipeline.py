@@ -9,13 +9,17 @@ from typing import Any, ClassVar
 import torch
 from torch import Tensor, nn
 
+from components._compat.rendering import drawing_method
 from components.layers.condition import find_condition
+from components.ops.backend.tracing import is_exporting
 from components.steps.connections import connect_detector
 from components.steps.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.rendering import RenderingMixin, as_renders
 from components.steps.select_limbs import select_limbs
+from registry._compat.members import accepts, find_method
 from registry.build import get_slots
+from registry.composition.published import lacks_training_parts
 from registry.composition.wiring import Wiring
 from registry.contract import (
     Batch,
@@ -30,6 +34,7 @@ from registry.data.loader import RunCache
 from registry.field_checks import UNDECLARED
 from registry.protocols import Critic, Prior
 from registry.roles import CRITICS
+from registry.runtime.process_state import use_fixed_random_numbers
 
 __all__ = ["BasePipeline", "RenderingPipeline", "critic_scores", "frozen_call", "read_landmarks"]
 
@@ -67,6 +72,7 @@ class BasePipeline(nn.Module):
     frozen_parts: ClassVar[tuple[str, ...]] = ()
     critic_parts: ClassVar[tuple[str, ...] | None] = None
     main_group: ClassVar[str] = "generator"
+    _forward_has_run = True
 
     def __setattr__(self, name: str, value: Any) -> None:
         if name in type(self).frozen_parts and isinstance(value, nn.Module):
@@ -126,24 +132,68 @@ class BasePipeline(nn.Module):
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics and panels read: ``predict``, and what ``forward`` adds to it.
+        """Return what metrics and panels read.
 
-        If the batch lacks a field that ``forward`` needs, a ``renderer`` supplies the render.
+        The landmarks are those of ``predict``. For a clip, the frames are the ``forecast`` of all
+        but its first ``frames``. Other fields come from ``forward``, if that can do without the
+        training's data and parts. If it gives no render, the ``renderer`` does.
 
         Shapes:
             Batch with driving (B, 3, H, W), or with frames (B, T, 3, H, W) -> Outputs
+
+        Raises:
+            ValueError: a clip is too short to leave a frame to forecast.
         """
         if batch.driving is None and batch.frames is not None:
-            return self(batch)
+            return self._infer_clip(batch)
         outputs = self.predict(need(batch, "driving"))
         missing = [name for name in self.infers if getattr(outputs, name, True) is None]
         if batch.source is None or not (missing or self.infers is UNDECLARED):
             return outputs
-        with suppress(MissingFieldError, KeyError):  # the latter for an entry of extra
-            return replace(self(batch), landmarks=outputs.landmarks)
-        if model := as_renders(self):
+        further = self._try_forward(batch)
+        draws = isinstance(self, RenderingMixin) and drawing_method(self, "renderer")
+        if (further is None or (draws and further.render is None)) and (model := as_renders(self)):
             drawn = model.renderer(batch.source)(need(outputs, "landmarks"))
-            return replace(drawn, landmarks=outputs.landmarks)
+            further = replace(further or drawn, render=drawn.render, layers=drawn.layers)
+        return replace(further or outputs, landmarks=outputs.landmarks)
+
+    def _infer_clip(self, batch: Batch) -> Outputs:
+        if not (forecast := find_method(self, "forecast", 2) or find_method(self, "forecast", 3)):
+            return self(batch)
+        clip = need(batch, "frames")
+        num_given = getattr(self, "frames", 1)
+        steps = clip.shape[1] - num_given
+        if steps < 1:
+            raise ValueError(
+                f"nothing is left to forecast in clips of {clip.shape[1]} frames, of which "
+                f"{num_given} are given. Increase the length of the clips."
+            )
+        inputs = [clip[:, :num_given], steps]
+        if (layer := find_condition(self)) and accepts(forecast, *inputs, None):
+            inputs.append(need(batch, f"extra.{layer.key}"))
+        outputs = Outputs()
+        with suppress(Exception):  # forward may take only clips as long as those of the training
+            outputs = self._try_forward(batch) or outputs
+        # it has seen the whole clip, so neither its frames nor its samples are forecasts
+        extra = {name: value for name, value in outputs.extra.items() if name != "samples"}
+        return replace(outputs, frames=forecast(*inputs), extra=extra)
+
+    def _try_forward(self, batch: Batch) -> Outputs | None:
+        """Return the outputs of ``forward``; None if it needs what only training has."""
+        if is_exporting():  # an error would spoil the trace, so the last plain call decides
+            return self(batch) if self._forward_has_run else None
+        self._forward_has_run = False
+        try:
+            with use_fixed_random_numbers():  # a package is verified by repeating this call
+                outputs: Outputs = self(batch)
+        except (MissingFieldError, KeyError):  # the latter for an entry of extra
+            return None
+        except Exception as error:
+            uses_empty_field = "NoneType" in str(error)
+            if uses_empty_field or lacks_training_parts(self):
+                return None
+            raise
+        self._forward_has_run = True
         return outputs
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:

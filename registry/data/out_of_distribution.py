@@ -20,6 +20,7 @@ import torch
 from torch import Tensor
 
 from registry.build import build
+from registry.composition.published import infer_as_published
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
@@ -59,7 +60,7 @@ def image_statistics(pipeline: Any, images: Tensor) -> dict[str, Tensor]:
     model = getattr(pipeline, "image_pipeline", pipeline)  # of a forecast
     outputs: Outputs
     if "landmarks" in model.infers:
-        outputs = model.infer(Batch(source=images, driving=images, target=images))
+        outputs = infer_as_published(model, Batch(source=images, driving=images, target=images))
     elif hasattr(model, "predict"):
         outputs = model.predict(images)
     else:

@@ -9,14 +9,15 @@ from typing import Any
 
 from torch import nn
 
-from registry.build import build, get_slot, get_slots, is_component, is_setting, resolve
+from registry.build import build, get_slot, is_component, is_setting, resolve
+from registry.composition.published import training_only_arguments as training_only_arguments
 from registry.config.init_from import split_reference
 from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
 from registry.errors import ConfigError
 from registry.plugins import find_plugin
-from registry.protocols import Critic, Pipeline, Prior
+from registry.protocols import Pipeline
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import get_arguments
 from zoo.package.backbones import get_references
@@ -25,7 +26,6 @@ from zoo.package.reader import Package
 from zoo.package.schema import COORDINATES, PREPROCESS
 
 BACKBONE_KEYS = ("name", "license", "hub_id", "file")
-TRAINING_ONLY_PROTOCOLS = {Critic, Prior}  # not needed for inference
 
 
 def inference_config(model: Any, slot: Any = None) -> Any:
@@ -154,13 +154,6 @@ def _find_declared_backbones(
     for key, value in node.items():
         if key not in training_only:
             yield from _find_declared_backbones(value, (*path, str(key)))
-
-
-def training_only_arguments(cls: Any) -> list[str]:
-    """Return the arguments of a class whose parts only training uses."""
-    slots = get_slots(cls).items()
-    by_protocol = [key for key, parts in slots if set(parts) <= TRAINING_ONLY_PROTOCOLS]
-    return [*by_protocol, *getattr(cls, "training_only", ())]
 
 
 def find_plugins(model: Any) -> list[dict[str, str]]:

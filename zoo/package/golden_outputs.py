@@ -12,6 +12,7 @@ import torch
 from torch import Tensor
 
 from components.data.media.resize import fit_image
+from registry.composition.published import infer_as_published
 from registry.contract import Batch
 from registry.image_size import ImageSize, as_pair
 from zoo.package.safetensors_io import Buffer, read_header, read_tensors
@@ -100,7 +101,7 @@ def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
             batch = Batch(
                 source=scaled["source"], driving=scaled["driving"], target=scaled["driving"]
             )
-            outputs = {"": model.infer(batch)}
+            outputs = {"": infer_as_published(model, batch)}
     stages: dict[str, Tensor] = {}
     for name, value in outputs.items():
         for key, tensor in _iter_tensors(value, name):
