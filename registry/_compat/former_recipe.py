@@ -19,6 +19,7 @@ from typing import Any
 
 from mmengine.dist import all_gather_object
 
+from registry._compat import stored_sizes
 from registry._compat.configs import former_losses, translate_config, with_stored_losses
 from registry._compat.tables import REGRESSOR_TRAIN
 from registry.config.files import SHIPPED_CONFIG_DIR
@@ -86,6 +87,9 @@ def config_to_resume(
 ) -> Mapping[str, Any]:
     """Return the config with which a checkpoint continues, and say so if that is not ``cfg``."""
     cfg = _without_formerly_ignored(cfg, file, say)
+    if (resized := stored_sizes.with_sizes_of_run(cfg, file.parent)) is not cfg:
+        say(stored_sizes.MESSAGE)
+        cfg = resized
     if former_losses(cfg):
         restore, message = (
             with_stored_losses,
@@ -122,7 +126,7 @@ def _without_formerly_ignored(
 def as_stored(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a config as it was when a stored run began, if it is comparable; else ``cfg``."""
     cfg = without_second_view(with_stored_losses(cfg, stored), stored)
-    return _with_former_settings(cfg, stored)
+    return _with_former_settings(stored_sizes.with_stored_sizes(cfg, stored), stored)
 
 
 def _may_be_on_puppets(cfg: Mapping[str, Any]) -> bool:

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from registry.build import find_role
 from registry.composition.completion import connect, make_draft, run_model, without_trace
 from registry.composition.draft import REQUIRED, Draft
+from registry.composition.failure_notes import get_replaced_part
 from registry.composition.misfit import MisfitError, find_parts, get_node
 from registry.errors import ConfigError, format_error
 from registry.image_size import ImageSize
+from registry.runtime.progress import write_status
 from registry.typecheck import is_shipped
 
 NUM_SUGGESTIONS = 3
@@ -42,12 +44,15 @@ class Alternative:
 
 
 def try_alternatives(
-    cfg: Mapping[str, Any], path: str, image_size: ImageSize
+    cfg: Mapping[str, Any], path: str, image_size: ImageSize, built: dict[str, Any] | None = None
 ) -> Iterator[Alternative]:
-    """Try every other part of a role in the filled slot with this key; nothing is downloaded."""
+    """Try every other part of a role in the filled slot with this key; nothing is downloaded.
+
+    ``built`` keeps the config's other parts for a further search; see :class:`Draft`.
+    """
     current = get_node(cfg, path)["type"]
     parent, _, slot = path.rpartition(".")
-    built: dict[str, Any] = {}
+    built = {} if built is None else built
     for name in find_role(current, path).names():
         if name == current:
             continue
@@ -95,28 +100,42 @@ def find_misfit(
 
 
 def with_suggestions(
-    error: ConfigError, paths: list[str], cfg: Mapping[str, Any], image_size: ImageSize
+    error: ConfigError,
+    paths: list[str],
+    cfg: Mapping[str, Any],
+    image_size: ImageSize,
+    notes: Sequence[str] = (),
 ) -> ConfigError:
-    """Return an error that goes on to name some parts that fit each of these slots."""
+    """Return an error that goes on to name some parts that fit each of these slots.
+
+    The config's ``notes`` tell which part a slot had before, which alone would be no advice.
+    """
     sentences = [str(error)]
+    built: dict[str, Any] = {}
     for path in paths:
         if path.startswith("losses."):
             sentences.append(f"Without {path}, it may fit.")
-        elif path != "model" and (names := _suggest(cfg, path, image_size)):
-            sentences.append(f"These fit as {path}: {', '.join(names)}.")
+        elif path != "model":
+            write_status(f"{paths[0]} does not fit; trying other parts as {path} ...")
+            tried = try_alternatives(cfg, path, image_size, built)
+            replaced = get_replaced_part(notes, path)
+            if names := _suggest(tried, replaced):
+                sentences.append(f"These fit as {path}: {', '.join(names)}.")
+            elif replaced:
+                sentences.append(f"No other part can replace {replaced} here.")
     sentences.append("`keypoint-zoo components --config CONFIG` lists all parts that fit.")
     return ConfigError(" ".join(sentences))
 
 
-def _suggest(cfg: Mapping[str, Any], path: str, image_size: ImageSize) -> list[str]:
+def _suggest(alternatives: Iterable[Alternative], replaced: str) -> list[str]:
     """Return the first parts that fit a slot; if none does, those that lack only an argument."""
     fitting = []
     incomplete = []
-    for each in try_alternatives(cfg, path, image_size):
-        if each.needs:
+    for each in alternatives:
+        if each.needs and each.name != replaced:
             incomplete.append(each.describe())
-        elif not each.problem:
+        elif not each.needs and not each.problem:
             fitting.append(each.name)
         if len(fitting) == NUM_SUGGESTIONS:
             break
-    return fitting or incomplete[:NUM_SUGGESTIONS]
+    return incomplete[:NUM_SUGGESTIONS] if set(fitting) <= {replaced} else fitting

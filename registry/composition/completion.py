@@ -2,43 +2,44 @@
 
 from __future__ import annotations
 
-import random
 import warnings
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from copy import deepcopy
+from dataclasses import replace
 from typing import Any
 
-import numpy as np
 import torch
 
 from registry.build import resolve
 from registry.composition.draft import REQUIRED, Draft
+from registry.composition.landmark_count import (
+    COUNT_ARGUMENTS,
+    count_landmarks,
+    find_chosen_counts,
+    find_detector_parts,
+    find_omitted_counts,
+)
 from registry.composition.misfit import MisfitError, find_parts, get_node
+from registry.composition.shapes_only import ShapesOnly
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Outputs
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_error
 from registry.field_checks import UNDECLARED, find_missing_field
 from registry.image_size import ImageSize, as_pair
 from registry.ports import get_connector
+from registry.runtime.process_state import use_fixed_random_numbers
 from registry.typecheck import is_shipped
 
 NUM_IMAGES = 2
-COUNT_ARGUMENTS = ("num_landmarks", "out_channels")
 
 
 @contextmanager
 def without_trace() -> Iterator[None]:
-    """Try models without gradients or warnings, and keep the caller's random numbers."""
-    python_state = random.getstate()
-    numpy_state = np.random.get_state()  # noqa: NPY002
-    try:
-        with torch.random.fork_rng(devices=[]), torch.no_grad(), warnings.catch_warnings():
-            warnings.simplefilter("ignore")
-            yield
-    finally:
-        random.setstate(python_state)
-        np.random.set_state(numpy_state)  # noqa: NPY002
+    """Try models for their shapes alone, without warnings, and keep the caller's random numbers."""
+    with use_fixed_random_numbers(), torch.no_grad(), ShapesOnly(), warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        yield
 
 
 def make_draft(cfg: Mapping[str, Any], image_size: ImageSize, **rules: Any) -> Draft:
@@ -59,40 +60,91 @@ def _copy_nodes(node: Any) -> Any:
     return deepcopy(node)
 
 
-def count_landmarks(cfg: Mapping[str, Any], written: Set[str] = frozenset()) -> int:
-    """Return K as a config states it, or 0; a value under a ``written`` key goes first."""
-    parts = find_parts(cfg.get("model"))
-    keys = [f"{path}.num_landmarks" for path in parts]
-    of_bottlenecks = [key for key in keys if "bottleneck" in key.split(".")]
-    of_encoders = [key for key in keys if "encoder" in key.split(".")]
-    chosen = [key for key in (*of_bottlenecks, *of_encoders) if key in written]
-    values = (get_node(cfg, key) for key in (*chosen, *of_bottlenecks, "num_landmarks", *keys))
-    return next((value for value in values if isinstance(value, int) and value > 0), 0)
-
-
-def complete(draft: Draft, former_count: int) -> Draft | None:
-    """Return the draft with its sizes worked out; None if the config should stay as it is.
+def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
+    """Return a draft with its sizes worked out; its ``notes`` say what has changed.
 
     Parts that cannot fit are no error here: their sizes are worked out as far as possible, and
-    training reports them.
+    training reports them. The draft's ``failure`` says where the work stopped.
 
     Args:
-        draft: from :func:`make_draft`.
-        former_count: K before the user's changes; 0 if there was no model before.
+        draft: from :func:`make_draft`; it is not changed.
+        before: the config before the user's changes; without a model if these have written it.
     """
     with without_trace():
-        was_incomplete = _lacks_arguments(draft)
-        with suppress(Exception, SystemExit):  # a plugin may fail in any way
-            if not was_incomplete and _runs_as_meant(draft, former_count):
-                return None
-        try:
-            _follow_count(draft, former_count)
-            connect(draft)
-            run_model(draft)
-        except (Exception, SystemExit) as error:
-            is_stated = isinstance(error, MisfitError) and error.is_stated
-            return draft if was_incomplete or is_stated else None
-    return draft
+        former_count = _count_former_landmarks(draft, before)
+        wanted = _count_wanted_landmarks(draft, before, former_count)
+        draft = replace(draft, num_landmarks=wanted)
+        done, count = _complete(draft, former_count)
+        omitted = find_omitted_counts(draft) if wanted else []
+        if omitted and done.notes:  # it may have got a head only for want of such an argument
+            count = _count_as_written(draft) or count
+        if count in (0, wanted, *find_chosen_counts(draft.cfg)):
+            return done
+        for key in omitted:
+            attempt = replace(_copy(draft), is_reworked=True)
+            attempt.set(key, wanted)
+            attempt, count = _complete(attempt, former_count)
+            if count == wanted:
+                return attempt
+    return done
+
+
+def _complete(draft: Draft, former_count: int) -> tuple[Draft, int]:
+    """Return a completed copy of a draft, and the number of its landmarks; 0 if that is unknown."""
+    was_incomplete = _lacks_arguments(draft)
+    with suppress(Exception, SystemExit):  # connecting the parts tells which one fails
+        outputs = None if was_incomplete else run_model(draft)
+        if not was_incomplete and _runs_as_meant(draft, outputs, former_count):
+            return draft, _count(outputs)
+    changed = replace(_copy(draft), is_reworked=True)
+    try:
+        _follow_count(changed, former_count)
+        connect(changed)
+    except (Exception, SystemExit) as error:  # a plugin may fail in any way
+        is_stated = isinstance(error, MisfitError) and error.is_stated
+        kept = changed if was_incomplete or is_stated else draft
+        return replace(kept, failure=format_error(error)), 0
+    try:
+        return changed, _count(run_model(changed))
+    except (Exception, SystemExit):  # the trial step meets the same error, on real data
+        return (changed if was_incomplete else draft), 0
+
+
+def _copy(draft: Draft) -> Draft:
+    cfg = {**draft.cfg, "model": _copy_nodes(draft.cfg["model"])}
+    return replace(draft, cfg=cfg, notes=list(draft.notes))
+
+
+def _count(outputs: Outputs | None) -> int:
+    return outputs.landmarks.xy.shape[1] if outputs and outputs.landmarks else 0
+
+
+def _count_as_written(draft: Draft) -> int:
+    with suppress(Exception, SystemExit):  # then it has no landmarks
+        return _count(run_model(draft))
+    return 0
+
+
+def _count_wanted_landmarks(draft: Draft, before: Mapping[str, Any], former_count: int) -> int:
+    """Return K as the user's changes state it; if they do not, the model keeps its former one."""
+    stated = count_landmarks(draft.cfg, draft.written or frozenset())
+    written = [get_node(draft.cfg, k) for k in draft.written or () if k.endswith(".num_landmarks")]
+    if stated and (stated in written or stated != count_landmarks(before)):
+        return stated
+    return former_count or stated
+
+
+def _count_former_landmarks(draft: Draft, before: Mapping[str, Any]) -> int:
+    """Return K before the user's changes, or 0; its parts may overrule ``num_landmarks``."""
+    if "model" not in before:
+        return 0
+    stated = count_landmarks(before)
+    with suppress(Exception, SystemExit):  # the changes may have repaired that model
+        if others := find_chosen_counts(before) - {stated}:
+            model = make_draft(before, draft.image_size, built=draft.built).assemble()
+            count = _count(model.predict(torch.rand(1, 3, *as_pair(draft.image_size))))
+            return count if count in others else stated
+    return stated
 
 
 def connect(draft: Draft) -> None:
@@ -123,7 +175,8 @@ def run_model(draft: Draft) -> Outputs | None:
         model.forecast(image[:1, None].expand(-1, 2, -1, -1, -1), 1)
         return None
     poses = model.predict(image).landmarks.xy if get_node(draft.cfg, "data.prior") else None
-    batch = Batch(source=image, driving=image, target=image, poses=poses)
+    warped = image if model.fills is UNDECLARED else None  # so that forward reaches all parts
+    batch = Batch(source=image, driving=image, target=image, warped=warped, poses=poses)
     # a plugin's forward may need more of a batch than can be made up here
     outputs: Outputs = model.infer(batch) if model.fills is UNDECLARED else model(batch)
     if outputs.render is not None and outputs.render.shape != image.shape:
@@ -165,24 +218,22 @@ def _lacks_arguments(draft: Draft) -> bool:
     return any(value is REQUIRED for value in values)
 
 
-def _runs_as_meant(draft: Draft, former_count: int) -> bool:
-    """Return whether a model runs, and a swap has not changed its landmarks by accident."""
-    outputs = run_model(draft)
+def _runs_as_meant(draft: Draft, outputs: Outputs | None, former_count: int) -> bool:
+    """Return whether built-in parts that run together give the landmarks that were asked for."""
     landmarks = outputs.landmarks if outputs else None
-    new_classes = [
-        draft.get_class(path) for path in find_parts(draft.cfg["model"]) if path in draft.new
-    ]
-    if not (landmarks and former_count and new_classes and all(map(is_shipped, new_classes))):
+    new = [path for path in find_parts(draft.cfg["model"]) if path in draft.new]
+    chosen = new if former_count else list(find_detector_parts(draft.cfg))
+    are_shipped = all(is_shipped(draft.get_class(path)) for path in chosen)
+    if not (landmarks and draft.num_landmarks and chosen and are_shipped):
         return True
-    if landmarks.prob is not None and landmarks.prob.shape[2:].numel() == 1:
+    if former_count and landmarks.prob is not None and landmarks.prob.shape[2:].numel() == 1:
         return False
     stated = [get_node(draft.cfg, k) for k in draft.written or () if k.endswith(COUNT_ARGUMENTS)]
-    return landmarks.xy.shape[1] in (former_count, *stated)
+    return landmarks.xy.shape[1] in (former_count or draft.num_landmarks, *stated)
 
 
 def _follow_count(draft: Draft, former_count: int) -> None:
     """Give the inherited parts the number of landmarks that the user wrote for a new one."""
-    draft.num_landmarks = count_landmarks(draft.cfg, draft.written or frozenset()) or former_count
     for path, node in find_parts(draft.cfg["model"]).items():
         if node.get("num_landmarks") == former_count:
             draft.set(f"{path}.num_landmarks", draft.num_landmarks)

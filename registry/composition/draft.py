@@ -9,9 +9,10 @@ from inspect import Parameter
 from typing import Any
 
 from registry._compat.signatures import current_signature
-from registry.build import build_to_fill, get_slot, is_component, resolve
+from registry.build import build_to_fill, get_slot, is_component, is_setting, resolve
 from registry.composition.misfit import find_parts, get_node
 from registry.image_size import ImageSize
+from registry.ports import get_connector, get_ports, get_static_method
 
 REQUIRED = Parameter.empty
 
@@ -30,6 +31,8 @@ class Draft:
         notes: a line for each change.
         model: the built pipeline whose parts to use; None builds each part anew.
         built: parts by their config, which drafts of one model can share.
+        is_reworked: the model did not run as it was written, so its parts were connected.
+        failure: the error that has stopped the work; empty if there was none.
     """
 
     cfg: dict[str, Any]
@@ -41,6 +44,8 @@ class Draft:
     notes: list[str] = field(default_factory=list)
     model: Any = None
     built: dict[str, Any] = field(default_factory=dict)
+    is_reworked: bool = False
+    failure: str = ""
 
     def get_class(self, path: str) -> Any:
         """Return the class of a part.
@@ -87,12 +92,16 @@ class Draft:
                 self.set(f"{key}.num_landmarks", self.num_landmarks)
 
     def assemble(self) -> Any:
-        """Return the whole pipeline in evaluation mode, from the parts that are built already."""
+        """Return the whole pipeline in evaluation mode; each part is built only once."""
+        from torch import nn  # most configs load without torch
+
         node = dict(self.cfg["model"])
         for slot, value in node.items():
             if is_component(value):
-                self.get_class(f"model.{slot}")  # a built part is not checked against its slot
-                node[slot] = self.built.get(json.dumps(value, default=id), value)
+                # a built part is not checked against its slot
+                is_network = issubclass(self.get_class(f"model.{slot}"), nn.Module)
+                is_raw = is_setting(value, get_slot(self.get_class("model"), slot))
+                node[slot] = self.build(f"model.{slot}") if is_network and not is_raw else value
         return build_to_fill(node, "model").eval()
 
     def build(self, path: str) -> Any:
@@ -104,3 +113,16 @@ class Draft:
         if key not in self.built:
             self.built[key] = build_to_fill(node, path).eval()
         return self.built[key]
+
+
+def may_need_sizes(draft: Draft, has_new_parts: bool) -> bool:
+    """Return whether it is worth trying a model; most configs load without building one."""
+    parts = find_parts(draft.cfg["model"])
+    if any(value is REQUIRED for path in parts for value in draft.get_arguments(path).values()):
+        return True
+    if not parts or not get_connector(draft.get_class("model")):
+        return False
+    classes = [resolve(node["type"], path) for path, node in parts.items()]
+    ports = (port for cls in classes for port in get_ports(cls).values())
+    has_rules = any(get_static_method(cls, "derive_arguments") for cls in classes)
+    return has_new_parts or has_rules or any(isinstance(port.channels, str) for port in ports)

@@ -7,13 +7,14 @@ from contextlib import suppress
 from typing import Any
 
 from registry.build import resolve
-from registry.composition.draft import REQUIRED, Draft
+from registry.composition.draft import REQUIRED, Draft, may_need_sizes
+from registry.composition.failure_notes import describe_failure
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit, walk
 from registry.config.input_size import get_data_size
 from registry.errors import ConfigError
 from registry.image_size import ImageSize, as_pair
-from registry.ports import get_connector, get_ports
+from registry.ports import get_connector
 
 NOTES_KEY = "worked_out"  # of a config: a line for each value that the user did not write
 MAX_PROBED_SIDE = 1024  # a larger image is a typo, or takes too long on the CPU
@@ -72,18 +73,18 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
     new = {path for edit in edits for path in find_swaps(edit)}
     with suppress(ConfigError):  # building the model reports it
         size = get_probe_size(cfg) if edits else None
-        if not size or not _may_need_sizes(Draft(cfg, size), bool(new)):
+        if not size or not may_need_sizes(Draft(cfg, size), bool(new) or changes != edits):
             return
         from registry.composition import completion  # imports torch
 
         present = dict(walk(cfg["model"], "model."))
         written = {key for edit in binding for key in edit.written if key in present}
         draft = completion.make_draft(cfg, size, written=written, new=new)
-        former_count = completion.count_landmarks(binding[0].before) if binding else 0
-        if (done := completion.complete(draft, former_count)) and done.notes:
+        done = completion.complete(draft, binding[0].before)
+        if done.notes:
             cfg["model"] = done.cfg["model"]
-            add_notes(cfg, done.notes)
-        if done and any(map(find_swaps, changes)):
+        add_notes(cfg, [*done.notes, *describe_failure(done, binding[0].before)])
+        if done.is_reworked and any(map(find_swaps, changes)):
             metrics = get_node(cfg, "evaluate.metrics") or {}
             inherited = {
                 k: v
@@ -93,19 +94,6 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
             for name, field in completion.find_unscorable(done, inherited).items():
                 del metrics[name]
                 add_notes(cfg, [f"evaluate.metrics.{name} is dropped: the model has no {field}"])
-
-
-def _may_need_sizes(draft: Draft, has_swaps: bool) -> bool:
-    """Return whether it is worth trying the model; most configs load without building one."""
-    parts = find_parts(draft.cfg["model"])
-    if any(value is REQUIRED for path in parts for value in draft.get_arguments(path).values()):
-        return True
-    if not parts or not says_how_it_connects(draft.cfg):
-        return False
-    ports = (
-        p for key, node in parts.items() for p in get_ports(resolve(node["type"], key)).values()
-    )
-    return has_swaps or any(isinstance(port.channels, str) for port in ports)
 
 
 def complete_omitted_sizes(cfg: dict[str, Any]) -> None:

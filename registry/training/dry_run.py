@@ -14,13 +14,14 @@ import torch
 from mmengine.dist import get_rank
 
 from registry.build import build, build_model, without_pretrained
+from registry.composition.pipeline_checks import has_own_preparation, refuse_lazy_layers
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Train, parse_section
 from registry.contract import Landmarks, MissingFieldError, need
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
-from registry.errors import ConfigError, format_error
+from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.evaluator import applicable_metrics, build_metrics
 from registry.field_checks import check_losses, check_metrics, check_outputs, training_fields
 from registry.io import checkpoint
@@ -34,7 +35,7 @@ from registry.training.dry_run_errors import (
     find_failing_component,
 )
 from registry.training.dry_run_inference import try_inference
-from registry.training.gradient_check import GradientCheck
+from registry.training.gradient_check import GradientCheck, find_parameters
 from registry.training.initial_weights import get_submodule
 from registry.training.optimizer import build_optimizer, build_schedulers, get_optimizer_config
 from registry.training.step import TrainModule, build_optim_wrapper
@@ -47,6 +48,7 @@ NUM_ITEMS = 2
 NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment
 LATE_STEP = 10**9
 MAX_BATCHES = 6  # further ones are tried only while some parameters have had no gradient
+UNPREPARED_WARNING = "{} fails in the trial step, perhaps only since that leaves out prepare: {}"
 
 
 def dry_run(
@@ -73,8 +75,7 @@ def dry_run(
             the reason, the nearest sizes that work. Or the model cannot learn.
         RunError: the GPU cannot be used.
     """
-    rng_state = checkpoint.get_rng_state()
-    try:
+    with checkpoint.keep_rng_state():
         datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
         trial = _Trial(cfg, datasets)
         if metrics is None and cfg.get("evaluate"):
@@ -82,11 +83,24 @@ def dry_run(
         with warnings.catch_warnings(), use_feature_cache(None), torch.enable_grad():
             warnings.simplefilter("ignore")  # the run itself will give these
             notes = trial.run(metrics or {}, draws)
-    finally:
-        checkpoint.set_rng_state(rng_state)
     for note in notes if get_rank() == 0 else ():
         warnings.warn(note, stacklevel=1)
     return notes
+
+
+@checkpoint.keep_rng_state()
+def has_unused_parameters(cfg: Mapping[str, Any], datasets: LazyDatasets) -> bool:
+    """Return whether a first step may leave out trainable parameters, as DDP must be told."""
+    items = training_items(datasets, parse_section(cfg, "train").seed)
+    with warnings.catch_warnings(), use_feature_cache(None), torch.enable_grad():
+        warnings.simplefilter("ignore")
+        module = _build_module(cfg).train()
+        try:
+            values = module(**collate([items[index] for index in range(NUM_ITEMS)]))
+            used = set(find_parameters(_sum_losses(values)))
+        except Exception:  # it may depend on prepare; DDP's search is always safe
+            return True
+    return any(p.requires_grad and p not in used for p in module.parameters())
 
 
 class _Trial:
@@ -100,6 +114,7 @@ class _Trial:
         self.components: dict[str, Any] = {}
         self.arrays: dict[str, Any] | None = None  # the batch, during a forward pass
         self.landmarks: Landmarks | None = None
+        self.lacks_preparation = False  # the run will do more before its first step
 
     def run(self, metrics: Metrics, draws: bool) -> list[str]:
         """Return the warnings."""
@@ -109,12 +124,15 @@ class _Trial:
                 module = self._build(metrics)
                 notes += self._try_training(module)
             check_silent_misfits(self.cfg, module.pipeline.eval())
-            try_inference(module.pipeline, self.cfg, self.datasets, metrics, draws)
-            return notes
-        except (ConfigError, MissingFieldError, OSError):  # these already say what and where
+            return notes + try_inference(module.pipeline, self.cfg, self.datasets, metrics, draws)
+        except (ConfigError, OSError):  # these already say what and where
             raise
         except (Exception, SystemExit) as error:  # a plugin may call exit()
             component = find_failing_component(error, self.components, self.cfg)
+            if self.lacks_preparation and not as_run_error(error):
+                return [*notes, UNPREPARED_WARNING.format(component, format_error(error))]
+            if isinstance(error, MissingFieldError):
+                raise
             raise explain_failure(error, component, self.cfg, self.arrays, _build_module) from error
 
     def _check_data(self) -> list[str]:
@@ -135,6 +153,10 @@ class _Trial:
         self.components |= {f"data.transforms.{i}": t for i, t in enumerate(module.transforms)}
         self.components |= {name: part for name, part in module.named_modules() if name}
         fields = training_fields(self.datasets("train"), module.transforms, self.datasets("prior"))
+        self.lacks_preparation = has_own_preparation(module.pipeline, self.datasets("train"))
+        if self.lacks_preparation:  # it may add to the items
+            reads = (name for loss in module.losses.values() for name in loss.reads)
+            fields |= {name.removeprefix("batch.") for name in reads if name.startswith("batch.")}
         check_losses(module.pipeline, dict(module.losses.items()), fields)
         self._check_pairs(module)
         check_metrics(module.pipeline, metrics)
@@ -233,5 +255,6 @@ def _build_module(cfg: Mapping[str, Any]) -> TrainModule:
     )
     rematerialize = parse_section(cfg, "train").checkpointing
     module = TrainModule(pipeline, losses, transforms, rematerialize=rematerialize)
+    refuse_lazy_layers(module)
     module.to(select_device())
     return to_channels_last(module)

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-import torch
-from torch import Tensor
-
 from registry.build import is_component
 from registry.composition.alternatives import find_misfit, with_suggestions
-from registry.composition.misfit import find_parts
+from registry.composition.failure_notes import get_failure
+from registry.composition.misfit import MisfitError, find_parts
+from registry.composition.other_sizes import BuildModule, replace_size, round_size, suggest_sizes
 from registry.config.input_size import get_image_size
-from registry.config.swaps import get_probe_size
+from registry.config.swaps import get_notes, get_probe_size
 from registry.errors import (
     GPU_MEMORY_ADVICE,
     ConfigError,
@@ -22,12 +21,9 @@ from registry.errors import (
     as_run_error,
     format_error,
 )
-from registry.image_size import SIZE_ARGUMENTS, ImageSize, as_pair, as_size
+from registry.image_size import ImageSize, as_pair, as_size
 
-SIZE_MULTIPLES = (2, 4, 8, 16, 32, 64)  # suggested image sizes are multiples of these
 MAX_MESSAGE_LENGTH = 300
-
-BuildModule = Callable[[Mapping[str, Any]], Any]
 
 
 @contextmanager
@@ -39,18 +35,25 @@ def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
         if as_run_error(error) or not (size := get_probe_size(cfg)):
             raise
         if isinstance(error, InterfaceError) and error.path in find_parts(cfg["model"]):
-            raise with_suggestions(error, [error.path], cfg, size) from error
+            raise with_suggestions(error, [error.path], cfg, size, get_notes(cfg)) from error
         misfit = find_misfit(cfg, size)
-        if misfit is None or not misfit.is_stated or _fits_at_rounded_size(cfg, size):
-            raise
-        raise with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size) from error
+        if misfit is not None and misfit.is_stated and not _fits_at_rounded_size(cfg, size):
+            raise _name_alternatives(misfit, cfg, size) from error
+        cause = get_failure(get_notes(cfg))
+        if cause and type(error) is ConfigError and str(error) not in cause:
+            raise ConfigError(f"{error} Its sizes could not be worked out: {cause}") from error
+        raise
+
+
+def _name_alternatives(misfit: MisfitError, cfg: Mapping[str, Any], size: ImageSize) -> ConfigError:
+    return with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size, get_notes(cfg))
 
 
 def _fits_at_rounded_size(cfg: Mapping[str, Any], size: ImageSize) -> bool:
     """Return whether the image size is to blame, so that another part would be the wrong advice."""
     return any(
-        find_misfit(_replace_size(cfg, size, rounded), rounded) is None
-        for rounded in _round_size(size, math.ceil)
+        find_misfit(replace_size(cfg, size, rounded), rounded) is None
+        for rounded in round_size(size, math.ceil)
     )
 
 
@@ -59,7 +62,7 @@ def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any) -> None:
     if size := get_probe_size(cfg):
         misfit = find_misfit(cfg, size, pipeline)
         if misfit is not None and misfit.is_silent:
-            raise with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size)
+            raise _name_alternatives(misfit, cfg, size)
 
 
 def explain_failure(
@@ -95,13 +98,13 @@ def explain_failure(
         hint = "A part changes a tensor that the backward pass needs. Write x = x + y for x += y."
     elif size and (actual := _measure_images(arrays or {})) and actual != size:
         hint = f"The dataset's images have another size than image_size={size}. Set it to {actual}."
-    elif size and arrays is not None and (sizes := _suggest_sizes(cfg, arrays, size, build)):
+    elif size and arrays is not None and (sizes := suggest_sizes(cfg, arrays, size, build)):
         choices = " or ".join(map(str, sizes))
         hint = f"image_size={size} does not fit this model. Use {choices}."
     else:
         probed = get_probe_size(cfg) if isinstance(error, RuntimeError) else None
         if probed and (misfit := find_misfit(cfg, probed)) and misfit.giver != "model":
-            return with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, probed)
+            return _name_alternatives(misfit, cfg, probed)
         hint = "The parts of the config do not fit each other, or do not fit the data."
     return ConfigError(f"{hint} ({component} fails: {message[:MAX_MESSAGE_LENGTH]})")
 
@@ -147,66 +150,3 @@ def _measure_images(arrays: Mapping[str, Any]) -> ImageSize | None:
     """Return the size of the images of a collated batch; None if it has none that are valid."""
     shape: tuple[int, ...] = getattr(arrays.get("target"), "shape", ())
     return as_size((shape[1], shape[2])) if len(shape) == 3 or shape[3:] in ((1,), (3,)) else None
-
-
-def _suggest_sizes(
-    cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: ImageSize, build: BuildModule
-) -> list[ImageSize]:
-    """Return the nearest smaller and larger image sizes that the model accepts, if any."""
-    below = _round_size(size, math.floor)
-    above = _round_size(size, math.ceil)
-    nearest = (
-        next(_working_sizes(cfg, arrays, size, candidates, build), None)
-        for candidates in (below, above)
-    )
-    return [candidate for candidate in nearest if candidate is not None]
-
-
-def _round_size(size: ImageSize, rounding: Callable[[float], int]) -> list[ImageSize]:
-    """Return the other sizes that rounding to ``SIZE_MULTIPLES`` gives, the nearest first."""
-    height, width = as_pair(size)
-    pairs = ((n * rounding(height / n), n * rounding(width / n)) for n in SIZE_MULTIPLES)
-    return [as_size(pair) for pair in dict.fromkeys(pairs) if min(pair) and pair != (height, width)]
-
-
-def _working_sizes(
-    cfg: Mapping[str, Any],
-    arrays: Mapping[str, Any],
-    size: ImageSize,
-    candidates: Iterable[ImageSize],
-    build: BuildModule,
-) -> Iterator[ImageSize]:
-    """Yield the candidate image sizes at which a forward pass succeeds."""
-    for candidate in candidates:
-        try:
-            build(_replace_size(cfg, size, candidate))(**_resize_batch(arrays, size, candidate))
-        except (Exception, SystemExit):  # whatever the reason, this size is not suggested
-            continue
-        yield candidate
-
-
-def _replace_size(node: Any, old: ImageSize, new: ImageSize) -> Any:
-    """Return a config with another image size."""
-    if isinstance(node, Mapping):
-        return {
-            key: new
-            if key in SIZE_ARGUMENTS and value and as_size(value) == old
-            else _replace_size(value, old, new)
-            for key, value in node.items()
-        }
-    if isinstance(node, (list, tuple)):
-        return [_replace_size(value, old, new) for value in node]
-    return node
-
-
-def _resize_batch(arrays: Mapping[str, Any], old: ImageSize, new: ImageSize) -> dict[str, Any]:
-    """Return a batch with images, masks and flow resized, by nearest-neighbour sampling."""
-    rows, columns = (torch.arange(n) * side // n for side, n in zip(as_pair(old), as_pair(new)))
-    resized = dict(arrays)
-    for key, value in arrays.items():
-        shape = value.shape if isinstance(value, Tensor) else ()
-        for axis in range(1, len(shape) - 1):
-            if shape[axis : axis + 2] == as_pair(old):
-                resized[key] = value.index_select(axis, rows).index_select(axis + 1, columns)
-                break
-    return resized

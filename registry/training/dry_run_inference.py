@@ -9,11 +9,14 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from registry.build import build
+from registry.composition.pipeline_checks import describe_model, has_own_preparation
 from registry.config.sections import Train, parse_section
+from registry.config.swaps import get_probe_size
 from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import measure_dataset
 from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.batch_loop import make_predictor, score_predictors
+from registry.image_size import as_pair
 from registry.training.dry_run_errors import describe_component, find_failing_component
 
 if TYPE_CHECKING:
@@ -25,14 +28,31 @@ NUM_ITEMS = 2
 @torch.no_grad()
 def try_inference(
     pipeline: Any, cfg: Mapping[str, Any], datasets: LazyDatasets, metrics: Metrics, draws: bool
-) -> None:
+) -> list[str]:
     """Run the code of these stages on a few items; the arguments are those of ``dry_run``.
+
+    Returns:
+        Warnings about the landmarks, and about the model as it will be published.
 
     Raises:
         ConfigError: one of them fails; the text names the stage, and the metric or method.
     """
-    settings: Train = parse_section(cfg, "train")
     pipeline.eval()
+    try:
+        _try_stages(pipeline, cfg, datasets, metrics, draws)
+    except ConfigError:
+        if not has_own_preparation(pipeline, datasets("train")):
+            raise
+    if not (size := get_probe_size(cfg)) or not hasattr(pipeline, "predict"):
+        return []
+    images = torch.rand(1, 3, *as_pair(size)).to(next(pipeline.parameters()).device)
+    return describe_model(pipeline, cfg, images)
+
+
+def _try_stages(
+    pipeline: Any, cfg: Mapping[str, Any], datasets: LazyDatasets, metrics: Metrics, draws: bool
+) -> None:
+    settings: Train = parse_section(cfg, "train")
     for split in ("test", "val") if settings.evaluate_every else ("test",):
         if metrics and datasets(split) is not None:
             with _stage(f"scoring on data.{split}", pipeline, cfg):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
 from typing import Any
 
 import torch
@@ -40,10 +41,12 @@ class GradientCheck:
 
     def backward(self, loss: Tensor) -> None:
         """Run the backward pass of a scalar loss."""
-        for parameter in {*_find_parameters(loss), *self.module.parameters()}:
-            if parameter.requires_grad:
-                parameter.register_post_accumulate_grad_hook(self._record)
-        torch.autograd.backward(loss)
+        parameters = {*find_parameters(loss), *self.module.parameters()}
+        with ExitStack() as hooks:  # Python cannot free a model whose parameters have such hooks
+            for parameter in parameters:
+                if parameter.requires_grad:
+                    hooks.enter_context(parameter.register_post_accumulate_grad_hook(self._record))
+            torch.autograd.backward(loss)
 
     def _record(self, parameter: Tensor) -> None:
         self.used.add(parameter)
@@ -111,7 +114,7 @@ class GradientCheck:
                     )
 
 
-def _find_parameters(loss: Tensor) -> Iterator[Tensor]:
+def find_parameters(loss: Tensor) -> Iterator[Tensor]:
     """Yield the leaves of a loss's graph."""
     pending: list[Any] = [loss.grad_fn]
     seen = {None}

@@ -1,0 +1,111 @@
+"""What the trial step asks of a pipeline that a user has written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+from torch import Tensor, nn
+
+from registry._compat.members import accepts, find_method
+from registry.build import resolve
+from registry.composition.completion import without_trace
+from registry.composition.landmark_count import describe_wrong_count
+from registry.composition.misfit import get_node
+from registry.composition.published import build_as_published, find_training_parts
+from registry.errors import ConfigError, format_error
+from registry.typecheck import is_shipped
+
+# The methods through which parts learn from the training data before the first step.
+PREPARING_METHODS = ("prepare", "learn", "learn_images", "learn_prior_poses", "learn_unpaired")
+
+
+def has_own_preparation(pipeline: nn.Module, dataset: Any) -> bool:
+    """Return whether a run begins with code of the user's that the trial step leaves out."""
+    owners = (dataset, *pipeline.modules())
+    methods = (getattr(owner, name, None) for owner in owners for name in PREPARING_METHODS)
+    return any(_is_own(method) for method in methods)
+
+
+def _is_own(method: Any) -> bool:
+    """Return whether something is a method that is defined outside this library."""
+    return hasattr(method, "__self__") and hasattr(method, "__module__") and not is_shipped(method)
+
+
+def refuse_lazy_layers(module: nn.Module) -> None:
+    """Raise ConfigError for a parameter whose shape waits for the first input."""
+    for name, parameter in module.named_parameters():
+        if nn.parameter.is_lazy(parameter):
+            raise ConfigError(
+                f"{name.replace('pipeline', 'model', 1)} is lazy, but a model must have its shapes "
+                "before it is optimized or loaded. Take the channels as an argument, and name that "
+                "in reads, as in Port('maps', channels='in_channels'), to have it worked out."
+            )
+
+
+def describe_model(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> list[str]:
+    """Return warnings about what a model does with images (B, 3, H, W) after its training."""
+    notes: list[str] = []
+    # a model that fails even with all its parts may only lack its preparation
+    with suppress(Exception), without_trace():
+        notes += _describe_landmarks(pipeline, cfg, images)
+        notes += _describe_unpublishable(pipeline, cfg, images)
+    return notes
+
+
+def _describe_landmarks(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> Iterator[str]:
+    """Yield warnings if ``predict`` finds other landmarks in images (B, 3, H, W) than was meant."""
+    finder = getattr(pipeline, "find_landmarks", None)
+    is_overridden = _is_own(finder) and accepts(finder, images) and not _is_own(pipeline.predict)
+    if is_overridden and not _is_called_by_predict(pipeline, images):
+        yield (
+            f"{type(pipeline).__name__}.find_landmarks has no effect on predict, since the base "
+            "class finds the landmarks by itself. Replace the encoder or the bottleneck, or derive "
+            "from BasePipeline."
+        )
+    landmarks = pipeline.predict(images).landmarks
+    if warning := describe_wrong_count(cfg, landmarks.xy.shape[1]):
+        yield warning
+
+
+def _is_called_by_predict(pipeline: Any, images: Tensor) -> bool:
+    finder = pipeline.find_landmarks
+    calls = []
+
+    def watched(*args: Any, **kwargs: Any) -> Any:
+        calls.append(args)
+        return finder(*args, **kwargs)
+
+    pipeline.find_landmarks = watched
+    try:
+        pipeline.predict(images)
+    finally:
+        del pipeline.find_landmarks
+    return bool(calls)
+
+
+def _describe_unpublishable(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> Iterator[str]:
+    """Yield a warning if a model would fail on images (B, 3, H, W) once it is loaded."""
+    left_out = find_training_parts(cfg["model"])
+    owners = {key.rpartition(".")[0] for key in left_out}
+    if all(is_shipped(resolve(get_node(cfg, key)["type"], key)) for key in owners):
+        return
+    _use_as_published(pipeline, images)
+    try:
+        _use_as_published(build_as_published(cfg["model"], pipeline), images)
+    except Exception as error:
+        yield (
+            f"the model will not work once it is loaded: without {', '.join(left_out)}, it fails "
+            f"with {format_error(error).rstrip('.')}. A loaded or published model gets None for "
+            "its critics, priors and training_only parts, so use these only in forward."
+        )
+
+
+def _use_as_published(model: Any, images: Tensor) -> None:
+    """Make the calls of the commands."""
+    landmarks = model.to(images.device).predict(images).landmarks
+    if forecast := find_method(model, "forecast", 2):
+        forecast(images[:, None].expand(-1, max(model.frames, 1), -1, -1, -1), 1)
+    elif renderer := find_method(model, "renderer", 1):
+        renderer(images)(landmarks)
