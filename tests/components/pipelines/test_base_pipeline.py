@@ -82,14 +82,14 @@ def test_a_field_that_an_undeclared_pipeline_lacks_is_named(cfg):
 
 
 class Noisy(Tinted):
-    def forward(self, batch):
-        return replace(super().forward(batch), render=torch.rand_like(batch.source))
+    def infer(self, batch):
+        return replace(super().infer(batch), render=torch.rand_like(batch.source))
 
 
 class NeedsCritic(Tinted):
-    def forward(self, batch):
+    def infer(self, batch):
         self.critic(batch.source)
-        return super().forward(batch)
+        return super().infer(batch)
 
 
 def test_check_finds_what_would_fail_in_a_package(register):
