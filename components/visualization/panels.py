@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import torch
 from torch import Tensor
+from torch.nn.functional import interpolate
 
 from components.visualization.images import enlarge, pixel_aspect
 from components.visualization.landmarks import overlay
@@ -31,8 +32,8 @@ def draw_panel(
         edges: limbs drawn over the image.
         blank: value of ``outputs.drawn`` for an empty pixel.
     """
-    side = batch.driving.shape[-1]
-    scale, aspect = max(1, 160 // side), pixel_aspect(batch)
+    size = batch.driving.shape[-2:]
+    scale, aspect = max(1, 160 // size[1]), pixel_aspect(batch)
     pairs = zip(batch.driving, outputs.landmarks.xy)
     overlays = [overlay(image, xy, edges, scale, aspect) for image, xy in pairs]
     columns: dict[str, Any] = {"source": batch.source, "driving": batch.driving}
@@ -48,20 +49,19 @@ def draw_panel(
         columns |= {"mask": layers.mask, "foreground": layers.foreground}
         columns["background"] = layers.background
     columns["render"] = outputs.render
-    return _stack_columns(columns, scale, side, aspect)
+    return _stack_columns(columns, scale, size, aspect)
 
 
-def _stack_columns(columns: Mapping[str, Any], scale: int, side: int, aspect: float) -> np.ndarray:
+def _stack_columns(
+    columns: Mapping[str, Any], scale: int, size: Sequence[int], aspect: float
+) -> np.ndarray:
     """Return images (B, 3 or 1, h, w), or lists of arrays, in columns below their titles."""
     strips = []
     for name, images in columns.items():
         if images is None:
             continue
-        # maps may be drawn smaller than the image
         cells = [
-            enlarge(cell, scale * side // cell.shape[-1], aspect)
-            if isinstance(cell, Tensor)
-            else cell
+            _draw_cell(cell, scale, size, aspect) if isinstance(cell, Tensor) else cell
             for cell in images
         ]
         strips.append(np.concatenate([title_strip(name, cells[0].shape[1]), *cells], axis=0))
@@ -71,6 +71,15 @@ def _stack_columns(columns: Mapping[str, Any], scale: int, side: int, aspect: fl
                 "(height, width) of the dataset's images."
             )
     return np.concatenate(strips, axis=1)
+
+
+def _draw_cell(image: Tensor, scale: int, size: Sequence[int], aspect: float) -> np.ndarray:
+    """Enlarge an image or a smaller map (3 or 1, h, w) as one of ``size``, (height, width)."""
+    (rows, columns), (height, width) = image.shape[-2:], size
+    # a backbone's grid has the image's proportions only to within one patch
+    if abs(rows * width - columns * height) <= max(height, width):
+        image = interpolate(image[None].float(), (height, width), mode="nearest-exact")[0]
+    return enlarge(image, scale * width // image.shape[-1], aspect)
 
 
 def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
@@ -94,8 +103,8 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
         for name, images in columns.items()
         if images is not None and not (target_is_driving and name == "target")
     }
-    side = batch.driving.shape[-1]
-    scale, aspect = max(1, 160 // side), pixel_aspect(batch)
+    size = batch.driving.shape[-2:]
+    scale, aspect = max(1, 160 // size[1]), pixel_aspect(batch)
     if batch.poses is not None:  # shows whether the prior matches the subjects in size and position
         pipeline: Any = job.module.pipeline
         limbs = pipeline.limbs()
@@ -103,4 +112,4 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
         visible_columns["prior poses"] = [
             overlay(image, pose, limbs, scale, aspect) for image, pose in pairs
         ]
-    return _stack_columns(visible_columns, scale, side, aspect)
+    return _stack_columns(visible_columns, scale, size, aspect)
