@@ -14,6 +14,7 @@ from components.data.media.resize import Crop
 from components.data.motion.background import Background, estimate_clip_background, lru_get
 from components.data.sources.file_frames import FileFrames
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
+from registry.framing import Framing
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array
@@ -244,6 +245,10 @@ class Frames:
         clips, labels = self._clips, [Path(self._annotations)] if self._annotations else []
         images = [clips.root / STORE_FILE] if isinstance(clips, FrameStore) else clips.list_files()
         return [*images, *filter(Path.is_file, labels)]
+
+    def describe_framing(self) -> Framing:
+        """Return how its frames are made from the files, which a trained model records."""
+        return self._clips.describe_framing()
 
     def __len__(self) -> int:
         if self._labelled is not None:

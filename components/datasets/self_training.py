@@ -7,6 +7,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from registry.framing import Framing, describe_dataset
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS
 
@@ -49,6 +50,10 @@ class SelfTraining:
         self.keypoint_names = labelled.keypoint_names
         self.edges, self.flip_pairs = labelled.edges, labelled.flip_pairs
         self.random_target = labelled.random_target or other.random_target
+
+    def describe_framing(self) -> Framing:
+        """Return how the labelled frames are made, which a trained model records."""
+        return describe_dataset(self._datasets[0])
 
     def __len__(self) -> int:
         return sum(map(len, self._datasets))

@@ -17,6 +17,7 @@ from components.steps.still_landmarks import describe_still_landmarks
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
+from registry import framing
 from registry._compat.import_paths import keep_old_names
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
@@ -204,6 +205,7 @@ def describe_dataset(node: Any, dataset: Any) -> str:
     rows, columns = dataset.image(0).shape[:2]
     arguments = inspect.signature(type(dataset)).parameters
     fit = node.get("fit", arguments["fit"].default if "fit" in arguments else "stretch")
+    fit = framing.describe_dataset(dataset).get("fit", fit)  # a prepared set has its own
     if (width, height) == (columns, rows):
         return f"{text}, {columns} x {rows}"
     keeps_shape = width * rows == height * columns

@@ -63,6 +63,12 @@ def get_data_size(cfg: Mapping[str, Any]) -> ImageSize | None:
     return get_image_size({"data": cfg.get("data")}) or variable or get_image_size(cfg)
 
 
+def is_size_left_to_data(cfg: Mapping[str, Any]) -> bool:
+    """Return whether a config has an ``image_size``, but its model does not depend on one."""
+    sizes, foreign_pairs = _find_sizes(cfg)
+    return bool(sizes or foreign_pairs) and not any(path.startswith("model") for path in sizes)
+
+
 def check_shapes(cfg: Mapping[str, Any]) -> None:
     """Check that no built-in part stretches oblong images, which would make its Gaussians oval.
 

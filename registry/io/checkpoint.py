@@ -23,6 +23,7 @@ from torch import Tensor, nn
 
 from registry._compat.members import accepts
 from registry.errors import ConfigError
+from registry.framing import FRAMING_KEY
 from registry.io.atomic import atomic_write
 from registry.legacy_weights import is_legacy_file
 from registry.runtime import shell
@@ -160,6 +161,8 @@ def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
     for key in ("iteration", "ema_count", "batch"):
         if not _is_count(state.get(key, 0)):
             yield f"'{key}' must be a number of at least 0"
+    if not isinstance(state.get(FRAMING_KEY, {}), dict):
+        yield f"'{FRAMING_KEY}' must be a dict"
     config = None
     if "config" in state:
         text = state["config"]

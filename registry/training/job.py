@@ -21,10 +21,12 @@ from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets
+from registry.data.record_framing import record_framing
 from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.field_checks import check_metrics
+from registry.framing import FRAMING_KEY
 from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
 from registry.runtime.device import select_device
@@ -61,6 +63,7 @@ class Job:
         runner_settings: those of mmengine's keys in the config that take effect.
         datasets: the datasets of the config, built once.
         feature_cache: for the outputs of frozen backbones.
+        framing: how the training frames are made; see :mod:`registry.framing`.
         left_out: one line for each score that is skipped for lack of data, with the reason.
         scored: whether any metric has data to be computed on.
         init_notes: lines on the parts and layers that get no weights from ``train.init``.
@@ -142,6 +145,7 @@ class Job:
             self.init_notes = notes + describe_random_parts(pipeline, cfg, loaded.find(pipeline))
         else:  # the metrics may have changed since the trial step
             check_metrics(pipeline, metrics)
+        self.framing = record_framing(cfg, self.datasets("train"))
         self.module = TrainModule(
             pipeline, losses, transforms, rematerialize=self.settings.checkpointing
         )
@@ -244,7 +248,7 @@ class Job:
         """Write only the weights to evaluate; the file cannot be resumed from."""
         weights = {f"pipeline.{k}": v for k, v in self.evaluated().state_dict().items()}
         state = {"iteration": iteration, "config": json.dumps(self.cfg), "model": weights}
-        checkpoint.save(state, self.work_dir / name)
+        checkpoint.save(state | {FRAMING_KEY: self.framing}, self.work_dir / name)
 
     def restore(self, runner: Any) -> int:
         """Restore model, average, optimizer and generators; return the checkpoint's iteration."""

@@ -15,6 +15,7 @@ from torch import distributed as dist
 
 from registry.config.sections import Train
 from registry.errors import ConfigError
+from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.runtime.distributed import log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
@@ -44,6 +45,7 @@ def save(job: Job, runner: Any) -> None:
             "optimizer": optimizer,
             "ranks": rank_states,
             PRECISION_KEY: job.feature_cache.precision,
+            FRAMING_KEY: job.framing,
             "batch": job.settings.batch_size * runner.world_size,
             "hooks": save_hook_state(runner, model, job.iteration),
             "stopped_early": runner.train_loop.stop_training,

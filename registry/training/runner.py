@@ -19,6 +19,7 @@ from registry.config.sections import warn_of_ignored_keys
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
+from registry.data.record_framing import find_differences
 from registry.errors import ConfigError
 from registry.io import atomic, provenance
 from registry.runtime import shell
@@ -204,7 +205,8 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     stage.datasets = None  # so that they are freed with the job
     job.warnings = stage.warnings
     stage.messages += [f"warning: {text}" for text in job.warnings]
-    for note in (*job.init_notes, *describe_trained_losses(job.module)):
+    differences = find_differences(job.framing, job.datasets)
+    for note in (*differences, *job.init_notes, *describe_trained_losses(job.module)):
         stage.say(note)
     progress = {"every": job.settings.log_every, "folder": str(job.work_dir)}
     job.progress = build({"type": "hooks/progress", **progress}, "train")

@@ -204,7 +204,8 @@ RENAMED = {
         "keypoints_of": "describe_keypoints",
         "training_only": "training_only_arguments",
         "images_and_keypoints": "describe_model",
-        "fit_options": "resize_options",
+        "fit_options": "registry.framing:stated_framing",
+        "resize_options": "registry.framing:stated_framing",
     },
     "zoo.errors": {"printable": "escape_control_characters"},
     "zoo.exporting": {"Exported": "ExportResult", "features": "zoo.models.features:features"},
@@ -271,6 +272,7 @@ RENAMED = {
         "Run": "zoo.models.runs:Run",
         "open_run": "zoo.models.runs:open_run",
     },
+    "zoo.models.metadata": {"resize_options": "registry.framing:stated_framing"},
     "zoo.models.preprocess": {"to_model_input": "zoo.models.model:to_model_input"},
     "zoo.naming": {
         "CONFIG": "zoo.fewshot.recipe:PIXEL_CONFIG",

@@ -39,7 +39,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
     """Run the command."""
-    from components.data.media.images import read_image
     from registry.io.folders import check_not_input
     from zoo.models.export import export
     from zoo.models.load import load
@@ -49,7 +48,7 @@ def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) 
     if images:
         if model.preprocess is None:
             raise ValueError(f"{ref} does not take images. Leave out --images.")
-        batch = model.preprocess([read_image(file) for file in images]).images
+        batch = model.preprocess(images).images
     exported = export(model, out, format, images=batch, **options)
     differences = ", ".join(f"{name} {value:.2g}" for name, value in exported.differences.items())
     line = f"{exported.path}: {', '.join(exported.inputs)} -> {', '.join(exported.outputs)}"

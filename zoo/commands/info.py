@@ -102,6 +102,7 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     )
     yield "FLOPs", flops
     yield "input", "crops, so predict needs --crop" if overview.get_crop_scale(config) else ""
+    yield "frames", _describe_frames(config["preprocess"])
     yield "landmarks", f"{keypoints['count']} {keypoints['semantics']}"
     revision = f"hf:{entry.repo_id}@{details.commit}, " if details.commit else ""
     yield "where", f"{revision}{details.path}"
@@ -114,6 +115,15 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     distributions = {origin["component"]: origin["distribution"] for origin in config["plugins"]}
     for name in details.missing:
         yield "missing", f"{name}, which is in '{distributions[name]}' according to the entry"
+
+
+def _describe_frames(preprocess: Mapping[str, Any]) -> str:
+    """Return how the training frames were made; nothing if they were only stretched."""
+    if preprocess["fit"] == "stretch" and not preprocess.keys() & {"crop", "background"}:
+        return ""
+    from registry.framing import summarize  # slow to import
+
+    return summarize(preprocess)
 
 
 def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:

@@ -14,6 +14,7 @@ from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
+from registry.framing import SCORED_SPLITS
 from registry.image_size import require_square
 from registry.io import checkpoint
 from registry.io.folders import claim_folder
@@ -196,7 +197,7 @@ def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> 
 def _fit_images_as_teacher(cfg: dict[str, Any], model: Model) -> None:
     """Make the datasets pad or crop their images as the teacher's did, unless they say how."""
     assert model.preprocess is not None
-    for split in ("train", "fit", "test"):
+    for split in ("train", *SCORED_SPLITS):
         if (dataset := getattr(parse_section(cfg, "data"), split)) is not None:
             if model.preprocess.fit != "stretch":
                 dataset.setdefault("fit", model.preprocess.fit)

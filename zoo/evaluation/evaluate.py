@@ -10,10 +10,13 @@ from typing import Any
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
+from registry.data.loader import LazyDatasets
+from registry.data.record_framing import find_differences
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
 from registry.runtime import shell
 from registry.runtime.distributed import leave_together
+from registry.runtime.progress import write_line
 from registry.runtime.work_sharing import init_work_sharing
 from zoo.catalog import index
 from zoo.catalog.model_refs import parse_reference
@@ -82,9 +85,12 @@ def score(
     cfg = load_config(source, overrides, data=data)
     model_cfg = run.config if run is not None else _model_section(model)
     _check_same_architecture(get_architecture(model_cfg), get_architecture(cfg), ref, config)
+    datasets = LazyDatasets(parse_section(cfg, "data"))
     if without_labels:
         with leave_together():
-            return [] if rank else score_without_labels(model, cfg)
+            rows = [] if rank else score_without_labels(model, cfg, datasets)
+        _warn_of_other_framing(model, datasets)
+        return rows
     if protocols:
         cfg["evaluate"] = {
             **cfg.get("evaluate", {}),
@@ -93,9 +99,19 @@ def score(
     selection = run.checkpoint.stem if run is not None else str(ref)
     cache_dir = None if landmarks is None else Path(landmarks)
     with leave_together():
-        return evaluate(
-            model, cfg, selection=selection, landmarks=cache_dir, together=world_size > 1
+        rows = evaluate(
+            model, cfg, selection, datasets, landmarks=cache_dir, together=world_size > 1
         )
+    if not rank:
+        _warn_of_other_framing(model, datasets)
+    return rows
+
+
+def _warn_of_other_framing(model: Model, datasets: LazyDatasets) -> None:
+    """Name the datasets in use whose frames are not made as the model's training frames were."""
+    if model.preprocess is not None:
+        for line in find_differences(model.preprocess.to_record(), datasets):
+            write_line(line)
 
 
 def get_protocol_metrics(protocols: Sequence[str], cfg: Mapping[str, Any]) -> dict[str, Any]:

@@ -98,7 +98,8 @@ class LivePredictor:
             self._check_example(examples[0])
         self.names: list[str] = list(predictor.model.keypoints["names"])
         left, top, width, height = predictor.preprocess.crop or (0, 0, *WARM_UP_SIZE)
-        frame = examples[0] if examples else Frame(np.zeros((top + height, left + width, 3), "u1"))
+        width, height = predictor.preprocess.frame_size or (left + width, top + height)
+        frame = examples[0] if examples else Frame(np.zeros((height, width, 3), "u1"))
         # The frame may show no animal, and the pose network must warm up nevertheless.
         whole = replace(self._chain, detection=WholeFrames(predictor.preprocess, 1))
         self.reset()

@@ -30,6 +30,7 @@ from zoo.inference.predictor import Predictor
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.preprocess import ImageLike
+from zoo.models.suitability import warn_if_transparent
 from zoo.recordings.cropping import crop_recording, list_croppable
 from zoo.recordings.in_memory import ImageList, is_path
 from zoo.recordings.inputs import expand_folder_of_videos, open_recordings
@@ -345,6 +346,7 @@ def _check_source(source: Source) -> Path | ImageList:
 
 
 def _predict_images(predictor: Predictor, images: ImageList, crop: bool) -> Tracks:
+    images.background = predictor.preprocess.background_colour
     if not crop:
         _restrict(predictor, images)
         return predictor.run(images, images.path.name).tracks
@@ -386,6 +388,7 @@ def _crop_and_open(
     predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
 ) -> list[Recording]:
     size = max(as_pair(predictor.preprocess.image_size))  # a prepared set holds squares
+    warn_if_transparent(predictor.model, path, None, "--crop")
     errors = crop_recording(path, crops, size, predictor.crop_scale, predictor.regions)
     for name, error in errors.items():
         with (left_out or LeftOut(OSError, ValueError)).trying(name):

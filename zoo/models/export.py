@@ -21,6 +21,7 @@ from torch import Tensor, nn
 
 from registry._compat.pickles import opens_old_pickles
 from registry.errors import did_you_mean
+from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.io.atomic import atomic_write
 from registry.runtime.onnx_runtime import import_onnxruntime
@@ -65,7 +66,7 @@ class ExportResult:
 
 
 class Detector(nn.Module):
-    """Images (B, 3, S, S) in [0, 1] -> fields of their landmarks: xy (B, K, 2), cov, affine ..."""
+    """Images (B, 3, H, W) in [0, 1] -> fields of their landmarks: xy (B, K, 2), cov, affine ..."""
 
     inputs = ("images",)
 
@@ -102,9 +103,10 @@ def export(
 ) -> ExportResult:
     """Write a model to one file, read the file back and compare it with the model.
 
-    The file takes batches of any size, of square images of the model's size, and computes on the
+    The file takes batches of any size, of images of the model's size, and computes on the
     CPU in float32 (``torch.export.passes.move_to_device_pass`` moves a .pt2). It describes its
-    inputs and outputs in the metadata or extra file ``keypoint-zoo.json``.
+    inputs and outputs in the metadata or extra file ``keypoint-zoo.json``, whose ``preprocess``
+    says how to crop and pad a frame for it.
 
     The file holds only the network that finds the landmarks, without the model's detector of
     animals and its tracker. If it therefore takes crops, a line on stderr says so.
@@ -116,7 +118,7 @@ def export(
             ``torch_export``, or ``torchscript`` (torch before 2.16).
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them;
             ``renderer``: source, driving -> render.
-        images: (N, 3, S, S) in [0, 1] to compare on, besides random ones; None for generated
+        images: (N, 3, H, W) in [0, 1] to compare on, besides random ones; None for generated
             puppets. They also set the size for a model without ``preprocess``.
 
     Raises:
@@ -143,6 +145,9 @@ def export(
     generator = torch.Generator().manual_seed(0)
     has_detector = getattr(model, "instance_detector", None) is not None  # also a plain pipeline
     takes_crops = has_detector or (isinstance(model, Model) and model.takes_crops)
+    framing = (
+        model.preprocess.to_record() if isinstance(model, Model) and model.preprocess else None
+    )
     with torch.no_grad():
         net = _wrap_for_export(model, part, test_images)
         description = {
@@ -150,6 +155,7 @@ def export(
             "inputs": net.inputs,
             "outputs": net.outputs,
             "image_size": size,
+            "preprocess": framing,
             "range": [0, 1],
             "takes_crops": takes_crops,
             "keypoints": getattr(model, "keypoints", None),
@@ -183,6 +189,8 @@ def export(
             f"{out} takes square crops around one subject each, not whole frames, and gives "
             f"points in [-1, 1] of the crop.{reason}"
         )
+    elif framing and not has_same_geometry(framing, {}):
+        write_line(f"{out} takes frames as the model has learned them: {summarize(framing)}.")
     return ExportResult(out, differences, net.inputs, net.outputs, takes_crops)
 
 

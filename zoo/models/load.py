@@ -15,7 +15,7 @@ from torch import Tensor, nn
 from registry._compat.configs import translate_key, translate_tree
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
-from registry.image_size import as_pair, as_size
+from registry.image_size import as_pair
 from registry.io import checkpoint
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
@@ -155,7 +155,9 @@ def build(ref: str | Path, *, overrides: Mapping[str, Any] | None = None, **acce
     reference, entry = resolve_reference(ref, options.revision, options.namespace)
     if reference.kind == "run":
         run = open_run(reference.value)
-        model = _build_from_config(run.config, run.entry(), overrides)
+        is_saved = run.state is None and run.checkpoint.is_file()
+        state = checkpoint.load(run.checkpoint) if is_saved else run.state or {}
+        model = _build_from_config(run.config, run.entry(), overrides, state)
     elif entry is not None and entry.folder is None and entry.config is not None:
         model = _build_from_config(load_config(entry.config, entry.options), entry, overrides)
     else:
@@ -219,9 +221,9 @@ def best_device() -> str:
 def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> Model:
     """Build the model of a run and load its weights; see :func:`load`."""
     run = open_run(path)
-    with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
-        model = _build_from_config(run.config, run.entry(), overrides)
     state = checkpoint.load(run.checkpoint) if run.state is None else run.state
+    with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
+        model = _build_from_config(run.config, run.entry(), overrides, state)
     load_weights(
         model,
         drop_training_only(model, checkpoint.model_weights(state)),
@@ -251,16 +253,20 @@ def _with_overrides(cfg: Mapping[str, Any], overrides: Mapping[str, Any]) -> dic
 
 
 def _build_from_config(
-    cfg: Mapping[str, Any], entry: Entry, overrides: Mapping[str, Any] | None
+    cfg: Mapping[str, Any],
+    entry: Entry,
+    overrides: Mapping[str, Any] | None,
+    state: Mapping[str, Any] | None = None,
 ) -> Model:
     """Return the untrained model of a training config, with the metadata that a package has."""
     pipeline = build_architecture(apply_overrides(get_architecture(cfg), overrides), entry.name)
-    preprocess, keypoints = metadata.describe_model(pipeline, cfg)
+    framing = metadata.recall_framing(cfg, state or {})
+    preprocess, keypoints = metadata.describe_model(pipeline, cfg, framing)
     return Model.from_pipeline(
         pipeline,
         entry=entry._replace(task=entry.task or pipeline.task),
         keypoints=keypoints,
-        preprocess=_build_preprocess(preprocess),
+        preprocess=Preprocess.from_record(preprocess),
     )
 
 
@@ -285,17 +291,9 @@ def _build_from_package(
         pipeline,
         entry=entry,
         keypoints=config["keypoints"],
-        preprocess=_build_preprocess(config["preprocess"]),
+        preprocess=Preprocess.from_record(config["preprocess"]),
         package=replace(package, config=config, weights=bytearray(), golden=bytearray()),
     )
-
-
-def _build_preprocess(section: Mapping[str, Any]) -> Preprocess | None:
-    """Return the preprocessing that the ``preprocess`` section of a config.json describes."""
-    if section["image_size"] is None:
-        return None
-    crop = tuple(section["crop"]) if section.get("crop") else None
-    return Preprocess(as_size(section["image_size"]), section["fit"], crop)
 
 
 def _prepare_for_inference(model: Model) -> None:
@@ -337,7 +335,7 @@ def _check_inference(model: Model, package: Package, num_elements: int) -> None:
         with torch.random.fork_rng(devices=[]), torch.no_grad(), limits:
             count = probe_landmarks(model, size).xy.shape[1]
             if model.ood_detector is not None and size is not None:
-                model.ood_detector.remarks(model, torch.full((1, 3, size, size), 0.5))
+                model.ood_detector.remarks(model, torch.full((1, 3, *as_pair(size)), 0.5))
     except IntegrityError:
         raise
     except Exception as error:  # an architecture from a file may raise anything

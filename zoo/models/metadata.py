@@ -9,17 +9,22 @@ from typing import Any
 
 from torch import nn
 
+from components.data.store.reader import FrameStore, is_prepared
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments as training_only_arguments
 from registry.config.init_from import split_reference
-from registry.config.input_size import get_image_size
+from registry.config.input_size import get_image_size, is_size_left_to_data
 from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
+from registry.data.record_framing import measure_size
 from registry.errors import ConfigError
+from registry.framing import FRAMING_KEY, Framing, stated_framing, unwrap_node
 from registry.plugins import find_plugin
 from registry.protocols import Pipeline
+from registry.runtime.precision import PRECISION_KEY
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
-from registry.typecheck import get_arguments
+from registry.typecheck import get_arguments, is_shipped
+from zoo._compat.import_paths import keep_old_names
 from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
@@ -189,29 +194,56 @@ def find_types(node: Any) -> list[str]:
 
 
 def describe_model(
-    model: Pipeline, cfg: Mapping[str, Any]
+    model: Pipeline, cfg: Mapping[str, Any], framing: Mapping[str, Any] | None = None
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return ``preprocess`` and ``keypoints`` for the config.json of a trained model.
+
+    Args:
+        model: the pipeline.
+        cfg: the resolved config that it was trained with.
+        framing: the record of its run; see :func:`recall_framing`.
 
     Raises:
         ConfigError: datasets and rasterizers have different image sizes.
     """
     size = get_image_size(cfg)
-    options = {"fit": "stretch", **resize_options(cfg)}
-    stored_size = list(size) if isinstance(size, tuple) else size
-    preprocess = {"image_size": stored_size, **options, **PREPROCESS, "frames": model.frames}
-    return preprocess, describe_keypoints(model, cfg, probe_landmarks(model, size).xy.shape[1])
+    stated_size = list(size) if isinstance(size, tuple) else size
+    record = recall_framing(cfg, {}) if framing is None else framing
+    preprocess = {"image_size": stated_size, "fit": "stretch", **record}
+    preprocess |= {**PREPROCESS, "frames": model.frames}
+    count = probe_landmarks(model, preprocess["image_size"]).xy.shape[1]
+    return preprocess, describe_keypoints(model, cfg, count)
 
 
-def resize_options(cfg: Mapping[str, Any]) -> dict[str, Any]:
-    """Return how a config's test set (or training set) fits images to their size."""
-    data = cfg.get("data", {})
-    dataset = data.get("test") or data.get("train") or {}
-    dataset = dataset.get("frame_dataset", dataset)  # the frames of clips
-    options = {key: dataset[key] for key in ("fit", "crop") if dataset.get(key) is not None}
-    if isinstance(options.get("crop"), str):  # of annotated images only, such as "square"
-        del options["crop"]
-    return {key: list(value) if key == "crop" else value for key, value in options.items()}
+def recall_framing(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> Framing:
+    """Return how the frames of a run were made.
+
+    Args:
+        cfg: its resolved config.
+        state: its checkpoint. If that has no record, as before release 0.8.0, this is what the
+            config tells, and the data if they still exist.
+    """
+    if FRAMING_KEY in state:
+        return dict(state[FRAMING_KEY])
+    record, node = stated_framing(cfg), cfg.get("data", {}).get("train")
+    frames = unwrap_node(node)
+    # A model must open whatever has become of its data, and a user's dataset may raise anything.
+    with suppress(Exception):
+        if frames.get("type") == "datasets/frames" and is_prepared(frames["root"]):
+            store = FrameStore(frames["root"], frames["image_size"], cache=False)
+            record = store.describe_fit() or record
+        elif is_size_left_to_data(cfg) and _takes_own_pair(frames):
+            # Releases before 0.7.0, which store no precision, gave such a pair no meaning.
+            if "optimizer" in state and PRECISION_KEY not in state:
+                record["image_size"] = None
+            record |= measure_size(build(node, "data.train", "datasets"))
+    return record
+
+
+def _takes_own_pair(dataset: Mapping[str, Any]) -> bool:
+    """Return whether a user's dataset has a size of two numbers, whose order only it knows."""
+    is_oblong = isinstance(get_image_size({"data": {"train": dataset}}), tuple)
+    return is_oblong and not is_shipped(resolve(dataset["type"], "data.train"))
 
 
 def describe_coordinates(landmarks: Landmarks) -> dict[str, Any]:
@@ -259,3 +291,6 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
         "edges": [list(edge) for edge in model.limbs()],
         "flip_pairs": [list(pair) for pair in flip_pairs],
     }
+
+
+keep_old_names(__name__)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
+import cv2
 import numpy as np
 import torch
 from numpy.typing import NDArray
@@ -15,10 +16,13 @@ from torch import Tensor
 from torch.nn.functional import interpolate
 
 from components.data.media.grayscale import expand_gray
-from components.data.media.images import read_image
-from components.data.media.resize import check_crop, fit_image, to_pixels
+from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
+from components.data.media.transparency import Colour, blend, read_on, to_rgba
+from registry._compat.pickles import opens_old_pickles
 from registry.contract import summarize_fields
-from registry.image_size import ImageSize, as_pair
+from registry.framing import GEOMETRY_KEYS, Framing, summarize
+from registry.image_size import ImageSize, as_pair, as_size, aspect_of
+from registry.runtime.progress import write_line
 from zoo._compat.import_paths import keep_old_names
 
 ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
@@ -26,6 +30,8 @@ Images = ImageLike | Iterable[ImageLike]
 
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
 RANGE_TOLERANCE = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
+MAX_ASPECT_ERROR = 0.05  # a tensor within this share of the expected proportions has them
+RECORD_KEYS = (*GEOMETRY_KEYS, "background")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -57,16 +63,63 @@ class PreprocessedImages:
         )
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class Preprocess:
-    """How images of any size become the input of a model."""
+    """How images of any size become the input of a model: as its training frames were made.
 
-    image_size: ImageSize  # side of the model's images, or their (height, width)
-    fit: str = "stretch"  # or "pad", "crop"
-    crop: tuple[int, int, int, int] | None = None  # left, top, width, height, cut out first
-    # those of the model when it was loaded; change them with dataclasses.replace
+    Attributes:
+        image_size: side of the model's images, or their (height, width).
+        fit: "stretch", "pad" or "crop" to that shape.
+        crop: (left, top, width, height) in pixels, which is cut out first.
+        device, dtype: those of the model when it was loaded; change them with
+            ``dataclasses.replace``.
+        frame_size: (width, height) of the frames that the crop was chosen for, if known. A line on
+            stderr names any other size.
+        padding: "black", or "edge" to repeat the outermost pixels, as a prepared set does.
+        square: pad or crop to a square, which is then stretched, as a prepared set does.
+        background: (R, G, B) behind transparent pixels, or "stored" for the colours that a file
+            holds there. If it is unknown, predictions take the stored colours, and drawings white.
+    """
+
+    image_size: ImageSize
+    fit: str = "stretch"
+    crop: tuple[int, int, int, int] | None = None
     device: str = "cpu"
     dtype: torch.dtype = torch.float32
+    frame_size: tuple[int, int] | None = None
+    padding: str = "black"
+    square: bool = False
+    background: Colour | str | None = None
+    _warned: set[str] = field(default_factory=set, init=False, repr=False, compare=False)
+
+    @classmethod
+    def from_record(cls, record: Mapping[str, Any]) -> Preprocess | None:
+        """Read the ``preprocess`` section of a package; None if it has no ``image_size``."""
+        if record["image_size"] is None:
+            return None
+        values: dict[str, Any] = {key: record[key] for key in RECORD_KEYS if record.get(key)}
+        values |= {key: tuple(value) for key, value in values.items() if isinstance(value, list)}
+        return cls(as_size(record["image_size"]), **values)
+
+    def to_record(self) -> Framing:
+        """Return what `from_record` reads: size, fit, and whatever is not the default."""
+        plain = Preprocess(self.image_size)
+        changed = [key for key in RECORD_KEYS if getattr(self, key) != getattr(plain, key)]
+        values = {key: getattr(self, key) for key in ("image_size", "fit", *changed)}
+        return {
+            k: list(value) if isinstance(value, tuple) else value for k, value in values.items()
+        }
+
+    @property
+    def background_colour(self) -> Colour | None:
+        """The colour behind transparent pixels in a prediction; None for the stored colours."""
+        return None if isinstance(self.background, str) else self.background
+
+    @property
+    def border(self) -> int:
+        """OpenCV's border mode for `padding`."""
+        return cv2.BORDER_REPLICATE if self.padding == "edge" else cv2.BORDER_CONSTANT
 
     def __call__(self, images: Any) -> PreprocessedImages:
         """Resize one image, or several.
@@ -84,7 +137,8 @@ class Preprocess:
         )
         if not is_single and not isinstance(images, (Iterable, np.ndarray)):
             raise ValueError(f"{type(images).__name__} is not an image. Give {ACCEPTED_INPUTS}.")
-        arrays = [_to_rgb_array(image) for image in ([images] if is_single else images)]
+        background = self.background_colour
+        arrays = [_to_rgb_array(image, background) for image in ([images] if is_single else images)]
         if not arrays:
             raise ValueError("there are no images to prepare. Give at least one.")
         fitted = [self.fitted(image) for image in arrays]
@@ -98,8 +152,24 @@ class Preprocess:
         Raises:
             ValueError: the model's crop goes beyond this image.
         """
-        check_crop(self.crop, (image.shape[1], image.shape[0]), "the model's preprocess.crop")
-        return fit_image(image, self.image_size, self.fit, self.crop)
+        window = self.window((image.shape[1], image.shape[0]))
+        return fit_image(image, self.image_size, crop=window, border=self.border)
+
+    def window(self, size: tuple[int, int]) -> Crop:
+        """Return the (left, top, width, height) that the model sees of an image of (width, height).
+
+        Raises:
+            ValueError: the model's crop goes beyond such an image.
+        """
+        if self.crop is not None and self.frame_size and self.frame_size != size:
+            self._warn_once(
+                f"the model's crop {self.crop} was chosen for frames of {self.frame_size[0]} x "
+                f"{self.frame_size[1]} pixels, and may miss the subject in these of {size[0]} x "
+                f"{size[1]}. Resize them to that size."
+            )
+        check_crop(self.crop, size, "the model's preprocess.crop")
+        aspect = 1.0 if self.square else aspect_of(self.image_size)
+        return source_window(size, self.fit, self.crop, aspect)
 
     def to_batch(self, images: Images | PreprocessedImages | Tensor) -> Tensor:
         """Convert anything that :meth:`zoo.Model.predict` accepts to a batch of this size.
@@ -121,8 +191,28 @@ class Preprocess:
             _check_batch(images, size, any_size=True)
         if tuple(images.shape[2:]) == size:
             return images
+        if not torch.compiler.is_compiling():
+            self._check_stretch((images.shape[3], images.shape[2]))
         resized: Tensor = interpolate(images.float(), size, mode="bilinear", antialias=True)
         return resized
+
+    def _check_stretch(self, size: tuple[int, int]) -> None:
+        """Warn if a tensor of this (width, height) shows other pixels than an image would."""
+        shown = source_window(
+            size, self.fit, None, 1 if self.square else aspect_of(self.image_size)
+        )
+        is_whole_frame = self.crop is not None and size == self.frame_size
+        if is_whole_frame or not np.allclose(shown[2:], size, rtol=MAX_ASPECT_ERROR):
+            self._warn_once(
+                "a tensor is only stretched to the model's size, but the training frames were "
+                f"{summarize(self.to_record())}. Give NumPy arrays, or use zoo.predict."
+            )
+
+    def _warn_once(self, message: str) -> None:
+        # a line on stderr, since a new Python warning would stop a program under -W error
+        if message not in self._warned:
+            self._warned.add(message)
+            write_line(f"warning: {message}")
 
 
 def _check_batch(images: Tensor, size: tuple[int, int], any_size: bool = False) -> None:
@@ -156,16 +246,20 @@ def _check_batch(images: Tensor, size: tuple[int, int], any_size: bool = False) 
     raise ValueError(f"predict takes {expected} as a tensor, not {actual}. {advice}")
 
 
-def _to_rgb_array(image: Any) -> NDArray[np.uint8]:
+def _to_rgb_array(image: Any, background: Colour | None = None) -> NDArray[np.uint8]:
     """Return one image as (H, W, 3) uint8 RGB."""
     if isinstance(image, (str, os.PathLike)):
-        return read_image(image)
+        return read_on(os.fspath(image), background)
     if isinstance(image, Image.Image):
+        if background is not None and (rgba := to_rgba(image)) is not None:
+            return blend(rgba, background)
         return np.asarray(ImageOps.exif_transpose(image).convert("RGB"))
     if isinstance(image, Tensor):
         image = image.detach().cpu().numpy()
     if not isinstance(image, np.ndarray):
         raise ValueError(f"{type(image).__name__} is not an image. Give {ACCEPTED_INPUTS}.")
+    if background and image.dtype == np.uint8 and image.shape[2:] == (4,) and image.size:
+        return blend(image, background)
     is_grey_or_rgb = image.ndim == 2 or image.shape[2:] in ((1,), (3,))
     if image.dtype == np.uint8 and is_grey_or_rgb and image.size:
         return expand_gray(image)

@@ -6,11 +6,15 @@ These are lines on stderr, since a new Python warning would stop a program under
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 import numpy as np
 import torch
 
+from components.data.media.files import is_image
+from components.data.media.frame_iterators import list_images
 from components.data.media.resize import fit_image
+from components.data.media.transparency import MAX_MEAN_DIFFERENCE, Colour, blend, read_rgba
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import describe_out_of_distribution
 from registry.image_size import as_pair
@@ -52,6 +56,29 @@ def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> 
             f"warning: {name}: images of {size[0]} x {size[1]} pixels are squeezed into {width} x "
             f"{height}, and the model has learned from undistorted ones. Do not trust their "
             f"landmarks. {hint}"
+        )
+
+
+def warn_if_transparent(model: Model, path: Path, background: Colour | None, reader: str) -> None:
+    """Warn if a command puts another colour behind transparent pixels than ``predict`` does.
+
+    Args:
+        model: one that has ``preprocess``.
+        path: the input; of a folder, the first image is looked at.
+        background: the command's colour; None for the stored ones.
+        reader: the command, for the message.
+    """
+    assert model.preprocess is not None
+    usual = model.preprocess.background_colour
+    file = next(iter(list_images(path)), path)
+    if usual == background or not is_image(file) or (rgba := read_rgba(file)) is None:
+        return
+    views = [rgba[..., :3] if each is None else blend(rgba, each) for each in (usual, background)]
+    if np.abs(views[0].astype(int) - views[1]).mean() > MAX_MEAN_DIFFERENCE:
+        own, other = (f"the colour {c}" if c else "the stored colours" for c in (background, usual))
+        write_line(
+            f"note: {path}: where it is transparent, {reader} takes {own}, and predict {other}. "
+            "For the same landmarks in both, save it on the background of the training frames."
         )
 
 

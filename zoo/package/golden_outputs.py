@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.media.resize import fit_image
 from registry.composition.published import infer_as_published
 from registry.contract import Batch
 from registry.image_size import ImageSize, as_pair
@@ -23,12 +22,17 @@ MAX_SAMPLES = 1024  # evenly spaced values stored per stage
 
 
 def compute_golden(
-    model: Any, preprocess: Mapping[str, Any]
+    model: Any, preprocess: Mapping[str, Any], prepare: Callable[[Any], Any] | None = None
 ) -> tuple[dict[str, Tensor], Any, int | None]:
     """Return the golden tensors, the landmarks, and the FLOPs of one prediction.
 
     The input is two frames of a generated puppet, plus a non-square image that exercises
-    ``preprocess``, the section of that name in config.json. Each stage's output is subsampled.
+    the preprocessing. Each stage's output is subsampled.
+
+    Args:
+        model: the pipeline.
+        preprocess: the section of that name in config.json.
+        prepare: the ``Preprocess`` that this section describes; None leaves that stage out.
     """
     from torch.utils.flop_counter import FlopCounterMode
 
@@ -43,12 +47,10 @@ def compute_golden(
         flops = int(counter.get_total_flops())
         flops = flops if flops >= MIN_FLOPS else None
     golden = {**{f"input.{k}": v for k, v in inputs.items()}, **outputs}
-    if image_size is not None and preprocess.get("crop") is None and "poses" not in inputs:
+    if prepare is not None and preprocess.get("crop") is None and "poses" not in inputs:
         photo = next(iter(inputs.values())).flatten(0, -4)[0, :, :21, :29].permute(1, 2, 0)
         golden["photo"] = photo.contiguous()
-        resized, _ = fit_image(golden["photo"].numpy(), image_size, preprocess["fit"])
-        channels_first = torch.from_numpy(resized).permute(2, 0, 1)
-        golden["output.preprocess"] = _subsample(channels_first.float() / 255)
+        golden["output.preprocess"] = _subsample(prepare(golden["photo"].numpy()).images)
     return golden, landmarks, flops
 
 

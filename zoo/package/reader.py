@@ -149,6 +149,7 @@ def _read_package(
             contents[path] = _read_verified(root / path, record, where)
     config = parse_json(bytes(contents["config.json"]), f"{where}: config.json")
     schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
+    schema.check_library(config, f"{where}: config.json")
     validate_schema(config, schema.CONFIG_SCHEMA, f"{where}: config.json")
     schema.check_config(config, where)
     if config["name"] != manifest["name"]:

@@ -65,6 +65,10 @@ CONFIG_SCHEMA = {
         "image_size": (int, list, NULL),
         "fit": TEXT,
         "crop?": [int],
+        "frame_size?": [int],
+        "padding?": TEXT,
+        "square?": bool,
+        "background?": (str, list),
         "frames": int,
     },
     "keypoints": {
@@ -106,6 +110,7 @@ MANIFEST_SCHEMA = {
     "files": {"*": {"size": int, "sha256": TEXT}},
 }
 FIT_MODES = ("stretch", "pad", "crop")
+PADDINGS = ("black", "edge")
 SEMANTICS = ("discovered", "annotated")
 ORIGINS = ("ours", "reported-by-paper", "third-party")
 UPGRADE_HINT = "Run pip install . in a newer checkout of keypoint-zoo, or pin an older revision."
@@ -128,17 +133,22 @@ def check_version(document: Any, where: str, latest: int = FORMAT_VERSION) -> No
         raise IntegrityError(f"{where}: format_version must be {expected}, not {version!r}.")
 
 
+def check_library(config: Mapping[str, Any], where: str) -> None:
+    """Refuse a config.json that needs a later release, whose keys this one may not know."""
+    needed = config.get("min_library")
+    if isinstance(needed, str) and _parse_version(needed) > _parse_version(LIBRARY_VERSION):
+        raise FormatTooNewError(
+            f"{where}: it needs keypoint-zoo >= {needed}, but this is {LIBRARY_VERSION}. "
+            f"{UPGRADE_HINT}"
+        )
+
+
 def check_config(config: Mapping[str, Any], where: str) -> None:
     """Check the values of a config.json whose keys and types are right."""
     where = f"{where}: config.json"
     if config["format"] != FORMAT:
         raise IntegrityError(f"{where}: format must be '{FORMAT}', not {config['format']!r}.")
-    if _parse_version(config["min_library"]) > _parse_version(LIBRARY_VERSION):
-        raise FormatTooNewError(
-            f"{where}: it needs keypoint-zoo >= {config['min_library']}, "
-            f"but this is {LIBRARY_VERSION}. "
-            f"{UPGRADE_HINT}"
-        )
+    check_library(config, where)
     check_name(config["name"], where)
     if config["task"] not in TASKS:
         raise IntegrityError(f"{where}: task {config['task']!r} must be one of {', '.join(TASKS)}.")
@@ -160,13 +170,20 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
         and all(0 <= offset <= MAX_INTEGER for offset in crop[:2])
         and all(0 < side <= MAX_CROP for side in crop[2:])
     )
-    num_frames = preprocess["frames"]
+    num_frames, frame_size = preprocess["frames"], preprocess.get("frame_size", (1, 1))
+    background = preprocess.get("background", "stored")
+    is_colour = len(background) == 3 and all(type(v) is int and 0 <= v <= 255 for v in background)
     conditions = {
         f"image_size {size} is not in 1 ... {MAX_IMAGE_SIZE}": size is None
         or all(1 <= side <= MAX_IMAGE_SIZE for side in sides),
         f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"]
         in FIT_MODES,
         f"crop must be left, top, width and height, the last two 1 ... {MAX_CROP} pixels": crop_ok,
+        "frame_size must be [width, height]": len(frame_size) == 2 and min(frame_size) > 0,
+        f"padding must be one of {', '.join(PADDINGS)}": preprocess.get("padding", "black")
+        in PADDINGS,
+        "background must be 'stored', or [R, G, B] in 0 ... 255": is_colour
+        or background == "stored",
         f"frames {num_frames} is not in 1 ... {MAX_INTEGER}": 1 <= num_frames <= MAX_INTEGER,
     }
     check_conditions(f"{where}: preprocess", conditions)

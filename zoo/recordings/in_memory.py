@@ -18,6 +18,7 @@ from components.data.formats.regions import Regions
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.files import is_heif, is_image
 from components.data.media.images import read_frame
+from components.data.media.transparency import blend, read_on, to_rgba
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
@@ -85,12 +86,20 @@ class ImageList(Recording):
             OSError: its file cannot be read.
         """
         if is_path(item := self._items[t]):
-            return read_frame(item)
-        image = _to_array(item, t)
+            return read_on(item, self.background, read_frame)
+        if (
+            self.background
+            and isinstance(item, Image.Image)
+            and (rgba := to_rgba(item)) is not None
+        ):
+            return blend(rgba, self.background)
+        image, alpha = np.split(_to_array(item, t), [3], axis=-1)
         if image.dtype.kind == "f":
             image = _scale_floats(image, t)
         elif image.dtype != np.uint8:
             image = to_uint8(image, self._white_level)
+        if self.background and alpha.size:
+            return blend(np.dstack((image, _scale_alpha(alpha))), self.background)
         # a copy, since a view may be read-only or have strides that OpenCV refuses
         return np.array(np.broadcast_to(image, (*image.shape[:2], 3)), order="C")
 
@@ -98,7 +107,7 @@ class ImageList(Recording):
     def _white_level(self) -> float:
         """One scale for all images of more than 8 bits, as for the files of a folder."""
         items = ((t, self._items[t]) for t in sample_indices(len(self._items)))
-        arrays = (_to_array(item, t) for t, item in items if not is_path(item))
+        arrays = (_to_array(item, t)[..., :3] for t, item in items if not is_path(item))
         return estimate_white_level(image for image in arrays if image.dtype.kind != "f")
 
     def sample(self, count: int) -> list[Frame]:
@@ -171,8 +180,15 @@ def _list_images(source: Any) -> Any:
     return items
 
 
+def _scale_alpha(alpha: Array) -> NDArray[np.uint8]:
+    """Return an alpha channel in 0 ... 255; floats run to 1, and 16 bits to 65535."""
+    opaque = 1 if alpha.dtype.kind == "f" else 65535 if alpha.dtype == np.uint16 else 255
+    scaled: NDArray[np.uint8] = np.rint(255 * np.clip(alpha / opaque, 0, 1)).astype(np.uint8)
+    return scaled
+
+
 def _to_array(image: Any, t: int) -> Array:
-    """Return image ``t`` as (H, W, 3) or (H, W, 1), with its own type of numbers."""
+    """Return image ``t`` as (H, W, C) with 1, 3 or 4 channels, and its own type of numbers."""
     if isinstance(image, Image.Image):
         image = ImageOps.exif_transpose(image)
         is_deep = image.mode.startswith(("I", "F"))  # converting would clip it to 8 bits
@@ -189,7 +205,7 @@ def _to_array(image: Any, t: int) -> Array:
     elif not pixels.size:
         advice = "It is empty."
     elif pixels.ndim == 3 and pixels.shape[2] in CHANNELS:
-        return pixels[..., :3]
+        return pixels
     elif pixels.ndim == 3 and len(pixels) in CHANNELS:
         advice = (
             "If its channels come first, move them: np.moveaxis(images, -3, -1). If these are gray "

@@ -7,6 +7,8 @@ from pathlib import Path
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import report_skipped
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
+from registry.framing import has_same_geometry, summarize
+from registry.runtime.progress import write_line
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.prepared import PreparedRecording
 from zoo.recordings.recording import ImageRecording, Recording, VideoRecording, is_single_image
@@ -40,7 +42,9 @@ def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list
     """
     if not is_prepared(path):
         if path.is_dir() or is_single_image(path):
-            return [ImageRecording(path)]
+            images = ImageRecording(path)
+            images.background = preprocess.background_colour
+            return [images]
         return [VideoRecording(path, None if full_size else preprocess)]
     # each frame is read once, so a cache would only take memory
     store = FrameStore(path, preprocess.image_size, cache=False)
@@ -48,6 +52,7 @@ def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list
     for clip in range(len(store.lengths)):
         clips_by_file.setdefault(store.file(clip), []).append(clip)
     if not full_size or store.about["reader"] not in AUTOCROP_READERS or store.crop_scale:
+        _check_framing(store, preprocess)
         return [PreparedRecording(store, file, clips) for file, clips in clips_by_file.items()]
     originals = [Path(file) for file in clips_by_file]
     for original in originals:
@@ -57,3 +62,13 @@ def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list
                 "recording itself."
             )
     return [each for file in originals for each in open_recordings(file, preprocess, full_size)]
+
+
+def _check_framing(store: FrameStore, preprocess: Preprocess) -> None:
+    """Warn if a set holds whole frames that were not made as the model's training frames."""
+    stored, learned = store.describe_fit(), preprocess.to_record()
+    if store.has_whole_frames and not has_same_geometry(stored, learned):
+        write_line(
+            f"warning: the frames of '{store.root}' are {summarize(stored)}, but the model's "
+            f"training frames were {summarize(learned)}. Give the recording itself."
+        )

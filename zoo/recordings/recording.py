@@ -22,6 +22,7 @@ from components.data.media.files import VIDEO_SUFFIXES, is_heif, is_image, natur
 from components.data.media.images import read_frame, read_image
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
+from components.data.media.transparency import Colour, read_on
 from components.data.media.video import VideoReader
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
@@ -45,6 +46,7 @@ class Recording(ABC):
         images: the file of each frame, if the recording is made of image files.
         size: the width and height of its frames, if that is known before they are read.
         regions, part: to which `restrict` has limited it; None for all of it.
+        background: the colour behind transparent pixels; None for the colours stored there.
         is_images: whether it was given as image files, which may be unrelated photographs.
         is_prepared: whether its frames come from a prepared set, each cropped to one individual.
     """
@@ -56,6 +58,7 @@ class Recording(ABC):
     size: tuple[int, int] | None = None
     regions: Regions | None = None
     part: range | None = None
+    background: Colour | None = None
     is_images: ClassVar[bool] = False
     is_prepared: ClassVar[bool] = False
 
@@ -183,7 +186,7 @@ class Recording(ABC):
     def read_image(self, t: int) -> NDArray[np.uint8]:
         """Read ``images[t]``; those of a folder share one scale if they have over 8 bits."""
         file = self.images[t]
-        return read_image(file) if file == self.path else read_frame(file)
+        return read_on(file, self.background, read_image if file == self.path else read_frame)
 
     def media(self) -> str | list[str]:
         """Return the absolute path of the video, or those of the images."""

@@ -153,8 +153,9 @@ def animate(
     if layer != "render":
         drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
-    picture = read_displayed(source)
-    video = DrivingVideo(driving)
+    picture = read_displayed(source, background=drawing.background)
+    video = DrivingVideo(driving, drawing.background)
+    whole = Drawing(model, ref)  # the box is the source's alone
     if is_relative:
         _check_length(video, reference_frame or 0, is_portrait)
 
@@ -166,11 +167,12 @@ def animate(
     else:
         crop_scale = model.ood_detector.room if model.ood_detector else None
         follows = crop and not is_portrait  # a portrait follows its face in any case
-        windows = SubjectWindows(driving, video.fps, crop_scale) if follows else None
+        windows = (
+            SubjectWindows(driving, video.fps, crop_scale, video.background) if follows else None
+        )
         canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
         own_size = renders.driver is not None and renders.working_size is not None
-        inputs = _Inputs(canvas, partial(_iter_seen, model, video, windows, own_size), windows)
-    whole = Drawing(model, ref)  # the box is the source's alone
+        inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)
     first_frame, first_seen = next(inputs.iter_pairs())
     if crop or crops_faces:
         warn_if_unusual(model, [inputs.canvas.region], str(source))
@@ -279,17 +281,17 @@ def _iter_crops(model: Any, video: DrivingVideo, window: Crop) -> Iterator[tuple
 
 
 def _iter_seen(
-    model: Any, video: DrivingVideo, windows: SubjectWindows | None, own_size: bool
+    drawing: Drawing, video: DrivingVideo, windows: SubjectWindows | None, own_size: bool
 ) -> Iterator[tuple[Image, Image]]:
     """Yield each driving frame, and what the model sees of it."""
     keeps_size = own_size and windows is None
     for number, frame in enumerate(video.iter_same_size() if keeps_size else video):
         if keeps_size:
-            yield frame, frame
+            yield frame, drawing.canvas(frame).region
         elif windows is None:
-            yield frame, model.preprocess.fitted(frame)[0]
+            yield frame, drawing.preprocess.fitted(frame)[0]
         else:
-            yield frame, windows.cut(number, frame, model.preprocess.image_size)
+            yield frame, windows.cut(number, frame, drawing.preprocess.image_size)
 
 
 def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) -> Image:

@@ -19,13 +19,14 @@ from torch import Tensor
 from torch.nn.functional import interpolate
 
 from components._compat.rendering import drawing_method, iter_released_forecast
-from components.data.media.resize import Crop, check_crop, source_window
+from components.data.media.resize import Crop, check_crop
+from components.data.media.transparency import Colour
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, need
 from registry.errors import ConfigError
-from registry.image_size import aspect_of
+from registry.framing import WHITE
 from zoo.models.preprocess import Preprocess
-from zoo.models.suitability import warn_if_stretched, warn_if_unusual
+from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
 from zoo.rendering.display_aspect import Image, display_size, resize
 
 LAYERS = ("mask", "foreground", "background")
@@ -41,6 +42,9 @@ class Drawing:
         ref: its name, for messages.
         box: (left, top, width, height) in pixels: the part of each picture to work on.
 
+    Attributes:
+        background: the colour behind transparent pixels; None for the colours stored there.
+
     Raises:
         ConfigError, ValueError: the model takes no box, or the box is malformed.
     """
@@ -51,7 +55,9 @@ class Drawing:
         self.preprocess: Preprocess = model.preprocess
         if box is not None:
             self.require_own_size("--box")
-            self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"))
+            self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"), frame_size=None)
+        is_known = self.preprocess.background is not None
+        self.background: Colour | None = self.preprocess.background_colour if is_known else WHITE
 
     def require_own_size(self, option: str) -> None:
         """Refuse an option that pastes into the picture, for a model that draws only its square."""
@@ -67,14 +73,14 @@ class Drawing:
         size, preprocess = (picture.shape[1], picture.shape[0]), self.preprocess
         check_crop(preprocess.crop, size, "--box, or the model's preprocess.crop")
         if self._any_size:
-            aspect = aspect_of(preprocess.image_size)
-            return Canvas(picture, source_window(size, preprocess.fit, preprocess.crop, aspect))
+            return Canvas(picture, preprocess.window(size), preprocess.border)
         return SquareCanvas(*preprocess.fitted(picture))
 
     def check(self, pictures: Sequence[Image], name: str | Path, hint: str = "") -> None:
         """Warn if the pictures of an input do not suit the model; ``hint`` tells how to crop."""
         size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
         warn_if_stretched(self._model, np.array([size]), str(name), hint)
+        warn_if_transparent(self._model, Path(name), self.background, "drawing")
         seen = [self.preprocess.fitted(picture)[0] for picture in pictures]
         warn_if_unusual(self._model, seen, str(name))
 

@@ -12,8 +12,10 @@ from numpy.typing import NDArray
 from components.data.media.displayed import iter_displayed
 from components.data.media.files import is_image
 from components.data.media.skipped_files import report_all_but_images
+from components.data.media.transparency import Colour
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
+from registry.framing import WHITE
 from registry.io.folders import claim_file
 from zoo.recordings.recording import is_single_image
 from zoo.rendering.display_aspect import Image, resize
@@ -29,12 +31,14 @@ class DrivingVideo:
 
     Attributes:
         fps, expected_length: as the file states them.
+        background: the colour behind the transparent pixels of images; None for the stored ones.
         errors: one for each image of a folder that could not be read.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, background: Colour | None = WHITE) -> None:
         report_all_but_images(path)
         self.path, self.errors = path, set[str]()
+        self.background = background
         self._reader = None if path.is_dir() or is_single_image(path) else VideoReader(path)
         num_images = sum(map(is_image, path.iterdir())) if path.is_dir() else 1
         self.fps = PLAYBACK_FPS if self._reader is None else self._reader.fps
@@ -42,7 +46,7 @@ class DrivingVideo:
 
     def __iter__(self) -> Iterator[Image]:
         if self._reader is None:
-            return iter_displayed(self.path, self.errors)
+            return iter_displayed(self.path, self.errors, self.background)
         return iter(self._reader)
 
     def iter_same_size(self) -> Iterator[Image]:

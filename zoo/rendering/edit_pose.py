@@ -71,9 +71,12 @@ class Editor:
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
 
+    def _read(self, path: str | Path) -> Iterator[Image]:
+        return iter_displayed(path, background=self._drawing.background)
+
     def _iter_fitted(self, path: str | Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
         """Yield each frame of an input as the model sees it, with its affine and its origin."""
-        for position, frame in enumerate(iter_displayed(path)):
+        for position, frame in enumerate(self._read(path)):
             image, affine = self._drawing.preprocess.fitted(frame)
             if not position:
                 self._drawing.check([frame], path)
@@ -88,7 +91,7 @@ class Editor:
         path, position = self._origins[number]
         return self._drawing.reopen(
             (self.frames[number], self.affines[number]),
-            lambda: next(islice(iter_displayed(path), position, None)),
+            lambda: next(islice(self._read(path), position, None)),
         )
 
     @torch.no_grad()

@@ -65,7 +65,7 @@ def forecast(
         raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
     options = {} if layer is None else {"condition": layer.parse(condition, 1)}
     drawing, fps = Drawing(model, ref, box), DrivingVideo(clip).fps
-    context = list(deque(iter_displayed(clip), maxlen=model.frames))
+    context = list(deque(iter_displayed(clip, background=drawing.background), maxlen=model.frames))
     if len(context) < model.frames:
         raise ValueError(f"'{clip}' has {len(context)} frames, but {ref} must see {model.frames}.")
     canvas = drawing.canvas(context[-1])

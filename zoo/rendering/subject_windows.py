@@ -11,9 +11,11 @@ import numpy as np
 
 from components.data.media.displayed import iter_displayed
 from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_image
+from components.data.media.transparency import Colour
 from components.data.motion.autocrop import autocrop
 from components.data.motion.blobs import mask_blobs
 from components.data.motion.foreground import downscale, subtract_background
+from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line
 from zoo.rendering.canvas import Canvas, window_around
@@ -29,13 +31,18 @@ class SubjectWindows:
         path: video, GIF or folder of images.
         fps: its frames per second.
         crop_scale: side of a window in lengths of its subject; None for the default.
+        background: the colour behind transparent pixels; None for the stored ones.
 
     Raises:
         ValueError: no subject moves through the video, or several at a time.
     """
 
-    def __init__(self, path: Path, fps: float, crop_scale: float | None) -> None:
-        found = autocrop(lambda: iter_displayed(path, set()), fps, crop_scale or DEFAULT_CROP_SCALE)
+    def __init__(
+        self, path: Path, fps: float, crop_scale: float | None, background: Colour | None = WHITE
+    ) -> None:
+        found = autocrop(
+            lambda: iter_displayed(path, set(), background), fps, crop_scale or DEFAULT_CROP_SCALE
+        )
         if found.crops is None:
             raise ValueError(
                 f"--crop finds no subject to follow in '{path}': {' '.join(found.notes)} Leave "

@@ -14,6 +14,7 @@ from torch import nn
 from components.pipelines.ensemble import Ensemble
 from registry.config.sections import is_recipe
 from registry.data import out_of_distribution
+from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 
@@ -33,6 +34,8 @@ def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folde
     text, trained = json.dumps(cfg, indent=2), checkpoint.load(pixel_run / "last.pth")
     weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
     state = {"iteration": trained["iteration"], "config": text, "model": weights}
+    if FRAMING_KEY in trained:
+        state[FRAMING_KEY] = trained[FRAMING_KEY]
     if not is_recipe(cfg):
         state = _adapt_training_state(trained | state, model)
     folder.mkdir(parents=True, exist_ok=True)

@@ -1,7 +1,7 @@
-"""Read images as a viewer displays them: in sRGB, and on white where they are transparent.
+"""Read images as a viewer displays them: in sRGB, and on a colour where they are transparent.
 
-The commands that draw read this way. Training and prediction take the stored values, as
-``images.py`` returns them, since models and prepared sets were made from those.
+The commands that draw read this way. Training and prediction apply no colour profile, since models
+and prepared sets were made from the stored values.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from functools import lru_cache, partial
 from pathlib import Path
 
 import numpy as np
-from PIL import Image, ImageCms, ImageOps
+from PIL import ImageCms, ImageOps
 
 from components.data.media.files import check_readable, is_heif, is_still_image
 from components.data.media.frame_iterators import iter_readable_frames, list_images
@@ -24,63 +24,67 @@ from components.data.media.images import (
     read_frame,
     read_image,
 )
+from components.data.media.transparency import Colour, blend, read_on
 from components.data.media.video import iter_frames
+from registry.framing import WHITE
 
-BACKDROP = "white"
-ALPHA_MODES = ("RGBA", "RGBa", "LA", "La", "PA")
 DEEP_MODES = ("I", "F")  # first letters of the grey modes that Pillow would clip to 8 bits
 PROFILE_MODES = {"1": "L", "L": "L", "LA": "L", "CMYK": "CMYK"}  # of all other modes, it is RGB
 
 
-def read_displayed(path: str | Path, read: Callable[[Path], Frame] = read_image) -> Frame:
+def read_displayed(
+    path: str | Path, read: Callable[[Path], Frame] = read_image, background: Colour | None = WHITE
+) -> Frame:
     """Return an image (H, W, 3) uint8 in sRGB; an unusable colour profile gives a warning.
 
     Args:
         path: the file.
         read: returns the stored values, which stand if there is neither transparency nor a profile.
+        background: the colour behind transparent pixels; None for the colours stored there.
 
     Raises:
         OSError: as for ``read_image``.
     """
     path = Path(path)
-    stored = read(path)  # this also refuses a damaged or oversized file
+    stored = read_on(path, background, read)  # this also refuses a damaged or oversized file
     try:
         with open_with_pillow(path) as opened:
             profile = opened.info.get("icc_profile")
-            has_alpha = opened.mode in ALPHA_MODES or "transparency" in opened.info
-            if opened.mode.startswith(DEEP_MODES) or not (profile or has_alpha):
+            if opened.mode.startswith(DEEP_MODES) or not profile:
                 return stored
             image = ImageOps.exif_transpose(opened)
     except PILLOW_ERRORS:  # a format that only OpenCV reads
         return stored
     rgba = image.convert("RGBA")
     colours = rgba.convert("RGB")
-    if profile:
-        mode = PROFILE_MODES.get(image.mode, "RGB")
-        try:
-            transform = _transform_to_srgb(profile, mode)
-            colours = transform.apply(colours if mode == "RGB" else image.convert(mode))
-        except (ImageCms.PyCMSError, OSError):
-            warnings.warn(
-                f"the colour profile of '{path}' cannot be used, so its colours are taken as sRGB. "
-                "If they look wrong, save the image again in sRGB.",
-                stacklevel=2,
-            )
-    backdrop = Image.new("RGB", image.size, BACKDROP)
-    return np.array(Image.composite(colours, backdrop, rgba.getchannel("A")))
+    mode = PROFILE_MODES.get(image.mode, "RGB")
+    try:
+        transform = _transform_to_srgb(profile, mode)
+        colours = transform.apply(colours if mode == "RGB" else image.convert(mode))
+    except (ImageCms.PyCMSError, OSError):
+        warnings.warn(
+            f"the colour profile of '{path}' cannot be used, so its colours are taken as sRGB. "
+            "If they look wrong, save the image again in sRGB.",
+            stacklevel=2,
+        )
+    if background is None:
+        return np.array(colours)
+    return blend(np.dstack((colours, rgba.getchannel("A"))), background)
 
 
-def iter_displayed(path: str | Path, errors: set[str] | None = None) -> Iterator[Frame]:
+def iter_displayed(
+    path: str | Path, errors: set[str] | None = None, background: Colour | None = WHITE
+) -> Iterator[Frame]:
     """Like ``iter_frames``, with images as they are displayed.
 
     With ``errors``, a folder's unreadable images are skipped, and the reasons added to that set.
     """
     path = Path(path)
-    read = partial(read_displayed, read=read_frame)
+    read = partial(read_displayed, read=read_frame, background=background)
     if files := list_images(path):
         yield from map(read, files) if errors is None else iter_readable_frames(path, errors, read)
     elif not path.is_dir() and (is_still_image(check_readable(path)) or is_heif(path)):
-        yield read_displayed(path)
+        yield read_displayed(path, background=background)
     else:
         yield from iter_frames(path)
 

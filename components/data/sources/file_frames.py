@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, from_dense, keypoint_indices, to_dense
+from components.data.media.bit_depth import sample_indices
 from components.data.media.resize import (
     Crop,
     check_crop,
@@ -21,11 +22,13 @@ from components.data.media.resize import (
     to_normalized,
 )
 from components.data.media.skipped_files import report_skipped
+from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
 from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
+from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair, aspect_of
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
@@ -173,6 +176,21 @@ class FileFrames:
     def list_files(self) -> list[Path]:
         """Return the video, the strip or the images of each clip."""
         return [file for clip in self._clips for file in clip.paths[: 1 if clip.one_file else None]]
+
+    def describe_framing(self) -> Framing:
+        """Return how its frames are made; see :mod:`registry.framing`."""
+        record: Framing = {"fit": self._fit}
+        clips = sample_indices(len(self._clips))
+        if self._crop is not None:
+            record["crop"] = list(self._crop)
+            size, *other_sizes = {self._original_size(clip, 0) for clip in clips}
+            if not other_sizes:
+                record["frame_size"] = [int(side) for side in size]
+        files = [file for clip in self._clips if clip.reader is None for file in clip.paths]
+        sample = [files[index] for index in sample_indices(len(files))] if files else []
+        if background := find_background(sample):
+            record["background"] = background
+        return record
 
     def image(self, clip: int, t: int) -> Array:
         """Return a frame (H, W, 3), uint8 RGB."""

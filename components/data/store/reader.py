@@ -20,6 +20,7 @@ from numpy.typing import NDArray
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, make_labels
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
+from components.data.media.bit_depth import sample_indices
 from components.data.media.resize import (
     DEFAULT_CROP_SCALE,
     Crop,
@@ -27,6 +28,7 @@ from components.data.media.resize import (
     fit_image,
     to_normalized,
 )
+from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
 from components.data.motion.background import Background
 from components.data.sources.clip_patterns import warn_of_unmatched
@@ -49,6 +51,7 @@ from components.data.store.database import (
     is_prepared,
     prepare_hint,
 )
+from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair
 from registry.runtime import shell
 from registry.type_aliases import Array
@@ -213,6 +216,31 @@ class FrameStore:
         """Whether the set holds the user's own frames or images, and no crops around a subject."""
         is_own = self.about.get("reader") in (*AUTOCROP_READERS, "images")
         return is_own and self.crop_scale is None
+
+    def describe_fit(self) -> Framing:
+        """Return how its frames were padded or cropped; nothing if it holds stretched crops."""
+        fit = self.about.get("fit", "stretch")
+        if fit == "stretch":
+            return {"fit": fit} if self.has_whole_frames else {}
+        record: Framing = {"fit": fit}
+        if fit == "pad":
+            record["padding"] = "edge"
+        height, width = as_pair(self.image_size)
+        if height != width:
+            record["square"] = True
+        return record
+
+    def describe_framing(self) -> Framing:
+        """Return `describe_fit`, and the background of those original images that still exist."""
+        record = self.describe_fit()
+        ends = np.cumsum(self.lengths)
+        numbers = np.array(sample_indices(int(ends[-1])))
+        clips = np.searchsorted(ends, numbers, side="right")
+        times = numbers - ends[clips] + self.lengths[clips]
+        files = map(self.source_image, clips.tolist(), times.tolist())
+        if background := find_background([file for file in files if file]):
+            record["background"] = background
+        return record
 
     @property
     def has_images(self) -> bool:

@@ -508,7 +508,7 @@ def test_the_command_refuses_in_one_line(tmp_path, monkeypatch, capsys):
 
 def test_a_crop_around_annotations_is_not_a_crop_of_photographs():
     """BBC Pose is tested with crop="square": its config can be published."""
-    from zoo.models.metadata import resize_options
+    from registry.framing import stated_framing
 
-    assert resize_options({"data": {"test": {"crop": "square", "fit": "pad"}}}) == {"fit": "pad"}
-    assert resize_options({"data": {"train": {"crop": (1, 2, 3, 4)}}}) == {"crop": [1, 2, 3, 4]}
+    assert stated_framing({"data": {"test": {"crop": "square", "fit": "pad"}}}) == {"fit": "pad"}
+    assert stated_framing({"data": {"train": {"crop": (1, 2, 3, 4)}}}) == {"crop": [1, 2, 3, 4]}

@@ -19,13 +19,13 @@ from components.data.media import video, video_writer
 from components.steps.relative_motion import expand_batch, pose_distance, relative_motion
 from registry import build, load_config
 from registry.contract import Encoding, Landmarks, Pose
+from registry.framing import stated_framing
 from registry.training.work_dir import load_pipeline
 from tests.support.platforms import needs_symlinks
 from tests.support.runs import CONFIG as RECONSTRUCTION
 from tests.support.runs import write_config
 from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
 from zoo.cli import app as app_module
-from zoo.models.metadata import resize_options
 from zoo.models.publishing import save as save_module
 from zoo.rendering.animate import iter_outputs, nearest_frame
 from zoo.rendering.canvas import Canvas, Drawing
@@ -263,7 +263,7 @@ def test_the_command_writes_videos_and_gifs(folder, command):
     wide = colours("out.gif")
     assert wide.shape == (7, SIDE, 3 * SIDE, 3)
     # as the config's data: the middle of the long side
-    options = resize_options(load_config("tiny.py"))
+    options = stated_framing(load_config("tiny.py"))
     assert options == {"fit": "crop"}
     face = cv2.imread("face.png")[:, 9:41, ::-1].astype(int)
     assert np.abs(wide[:, :, :SIDE] - face).mean() < 8  # 256 colours

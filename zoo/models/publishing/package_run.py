@@ -33,7 +33,7 @@ from registry.training.initial_weights import CREDITS_KEY
 from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
-from zoo.models.metadata import find_local_modules
+from zoo.models.metadata import find_local_modules, recall_framing
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
 from zoo.models.runs import training_seconds
@@ -144,11 +144,12 @@ def package_run(
             f"({error!r}). Write them again: keypoint-zoo evaluate "
             f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
+    saved = checkpoint.load(checkpoint_file)
     bases = {Path(source).name for source in init_sources(cfg)}  # without the author's folders
     training = {
         "dataset": train_data["id"],
         "split": train_data["split"],
-        "steps": int(checkpoint.load(checkpoint_file).get("iteration", 0)),
+        "steps": int(saved.get("iteration", 0)),
         "selection": checkpoint_file.stem,
         "seed": cfg["train"].get("seed", 0),
         "hardware": hardware or _describe_hardware(work_dir / "log.txt"),
@@ -164,6 +165,7 @@ def package_run(
         dest,
         name=name,
         cfg=cfg,
+        framing=recall_framing(cfg, saved),
         evaluation=evaluation,
         training={key: value for key, value in training.items() if value not in (None, {})},
         ood_detector=out_of_distribution.load_ood_detector(work_dir / "usual.json"),

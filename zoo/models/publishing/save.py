@@ -29,6 +29,8 @@ from zoo.models.metadata import (
     find_plugins,
     pretrained_backbones,
 )
+from zoo.models.model import Model
+from zoo.models.preprocess import Preprocess
 from zoo.models.publishing import model_card
 from zoo.models.publishing.backbones import find_references
 from zoo.package import reader as package_reader
@@ -57,6 +59,7 @@ def save(
     notes: str = "",
     repo_id: str | None = None,
     overwrite: bool = False,
+    framing: Mapping[str, Any] | None = None,
 ) -> Path:
     """Write a model as a package, atomically, and load it back before returning.
 
@@ -84,6 +87,8 @@ def save(
         notes: text for the notes of the card.
         repo_id: where it will be published: the card then says how to load it from there.
         overwrite: replace an existing package.
+        framing: how its training frames were made, as ``job.framing`` has it. A loaded model knows
+            that; for any other, the default is what ``cfg`` says.
 
     Raises:
         PublishRefusedError: there is no licence, or the weights are not finite.
@@ -94,8 +99,11 @@ def save(
     schema.check_name(name, "name")
     schema.check_license(license, license_text is not None, f"'{name}'")
     package_writer.check_destination(dest, overwrite)
-    cfg = cfg or getattr(model, "run_config", None)
-    architecture, preprocess, keypoints = _describe_model(model, cfg, name)
+    run_config = getattr(model, "run_config", None)
+    cfg = cfg or run_config
+    if framing is None and cfg == run_config and isinstance(model, Model) and model.preprocess:
+        framing = model.preprocess.to_record()
+    architecture, preprocess, keypoints = _describe_model(model, cfg, name, framing)
     with torch.random.fork_rng(devices=[]):
         rebuilt = build_architecture(architecture, name)
     expected = rebuilt.state_dict()
@@ -106,7 +114,9 @@ def save(
     stored = {key: value for key, value in state.items() if key not in referenced}
     rebuilt.load_state_dict(state)
     rebuilt = to_channels_last(rebuilt.eval())
-    golden, landmarks, flops = compute_golden(rebuilt, preprocess)
+    golden, landmarks, flops = compute_golden(
+        rebuilt, preprocess, Preprocess.from_record(preprocess)
+    )
     _check_rebuilt(model, state, golden, name)
     config = {
         "format": schema.FORMAT,
@@ -243,11 +253,11 @@ def _check_round_trip(
 
 
 def _describe_model(
-    model: nn.Module, cfg: Mapping[str, Any] | None, name: str
+    model: nn.Module, cfg: Mapping[str, Any] | None, name: str, framing: Mapping[str, Any] | None
 ) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
     """Return architecture, preprocess and keypoints."""
     if cfg is not None:
-        return get_architecture(cfg), *describe_model(cast(Pipeline, model), cfg)
+        return get_architecture(cfg), *describe_model(cast(Pipeline, model), cfg, framing)
     package = getattr(model, "package", None)
     if package is None:
         raise PublishRefusedError(

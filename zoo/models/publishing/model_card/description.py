@@ -6,6 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from registry.framing import has_details, summarize
 from zoo.catalog.overview import TASK_VERBS
 from zoo.formatting import format_number
 from zoo.models.publishing.model_card.markdown import (
@@ -102,6 +103,7 @@ def render_coordinates(config: Mapping[str, Any]) -> str:
     items = {
         "network input": describe_input(size) if size else "any size",
         "images are fitted by": inline_code(images["fit"]),
+        "training frames were": escape(summarize(images)) if has_details(images) else "",
         "resizing": escape(images["resize"]) + (", antialiased" if images["antialias"] else ""),
         "values": f"{escape(images['color'])} in {escape(images['range'])}",
         "points": f"{escape(points['frame'])} to [-1, 1], order {inline_code(points['order'])}",
@@ -121,7 +123,14 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
         lines.append("One training run; another seed leads to other numbers and other landmarks.")
     if not any(row["origin"] == "ours" for row in results):
         lines.append("No number above was measured with these weights.")
-    if config["preprocess"]["fit"] == "stretch":
+    images = config["preprocess"]
+    if images.get("crop"):
+        lines.append("The same rectangle is cut out of every image, so the camera must not move.")
+    elif images["fit"] == "stretch" and isinstance(images["image_size"], list):
+        lines.append(
+            "Images are stretched to its input, which distorts those of other proportions."
+        )
+    elif images["fit"] == "stretch":
         lines.append(
             "Images are stretched to a square, which distorts those that are very wide or tall."
         )

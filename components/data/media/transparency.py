@@ -1,0 +1,87 @@
+"""Put transparent images on a colour, and find the colour that files store behind them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import numpy as np
+from PIL import Image, ImageOps
+
+from components.data.media.images import (
+    PILLOW_ERRORS,
+    Frame,
+    open_with_pillow,
+    read_frame,
+    read_image,
+)
+from registry.framing import STORED
+
+Colour = tuple[int, int, int]
+
+ALPHA_MODES = ("RGBA", "RGBa", "LA", "La", "PA")
+OPAQUE = 255
+MAX_MEAN_DIFFERENCE = 0.5  # grey levels; blending changes the soft edges of a cut-out this little
+
+
+def to_rgba(image: Image.Image) -> Frame | None:
+    """Return an image upright as (H, W, 4) uint8; None if none of its pixels is transparent."""
+    has_alpha = image.mode in ALPHA_MODES or "transparency" in image.info
+    if not has_alpha or image.mode.startswith(("I", "F")):  # Pillow would clip these to 8 bits
+        return None
+    rgba = np.asarray(ImageOps.exif_transpose(image).convert("RGBA"))
+    return rgba if rgba[..., 3].min() < OPAQUE else None
+
+
+def read_rgba(path: str | Path) -> Frame | None:
+    """Return `to_rgba` of a file; None also if only OpenCV reads its format."""
+    with suppress(*PILLOW_ERRORS), open_with_pillow(Path(path)) as image:
+        return to_rgba(image)
+    return None
+
+
+def blend(rgba: Frame, background: Colour) -> Frame:
+    """Return an image (H, W, 4) uint8 on a colour, as (H, W, 3)."""
+    image = Image.fromarray(rgba)
+    backdrop = Image.new("RGB", image.size, background)
+    return np.array(Image.composite(image.convert("RGB"), backdrop, image.getchannel("A")))
+
+
+def read_on(
+    path: str | Path, background: Colour | None, read: Callable[[Path], Frame] = read_image
+) -> Frame:
+    """Return an image (H, W, 3) uint8 RGB with a colour behind its transparent pixels.
+
+    Args:
+        path: the file.
+        background: None keeps the colours that are stored there.
+        read: returns the stored values, and refuses a damaged file.
+
+    Raises:
+        OSError: as for ``read_image``.
+    """
+    stored = read(Path(path))
+    if background is None or (rgba := read_rgba(path)) is None:
+        return stored
+    return blend(rgba, background)
+
+
+def find_background(files: Sequence[Path]) -> list[int] | str | None:
+    """Return what datasets, which read the stored values, show where some images are transparent.
+
+    Returns:
+        The colour [R, G, B] on which the images look as they are stored; ``"stored"`` if there is
+        no such colour; None if they are opaque.
+    """
+    colour = None
+    for file in files:
+        if (rgba := read_rgba(file)) is None:
+            continue
+        stored = read_frame(file)
+        hidden = stored[rgba[..., 3] == rgba[..., 3].min()]
+        red, green, blue = colour or np.median(hidden, axis=0).astype(int).tolist()
+        colour = red, green, blue
+        if np.abs(blend(rgba, colour).astype(int) - stored).mean() > MAX_MEAN_DIFFERENCE:
+            return STORED
+    return None if colour is None else list(colour)

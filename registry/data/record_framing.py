@@ -1,0 +1,83 @@
+"""Find out how the frames of a run are made, and which of its datasets make them otherwise."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from registry.config.input_size import is_size_left_to_data
+from registry.data.loader import LazyDatasets, collate, sample_fixed, to_batch
+from registry.framing import (
+    SCORED_SPLITS,
+    STORED,
+    WHITE,
+    Framing,
+    describe_dataset,
+    has_same_geometry,
+    stated_framing,
+    stated_options,
+    summarize,
+    unwrap_dataset,
+)
+from registry.image_size import as_size
+from registry.typecheck import is_shipped
+
+
+def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
+    """Return how the frames of a run are made.
+
+    Args:
+        cfg: its resolved config, which counts where the dataset cannot tell.
+        dataset: that of ``data.train``; None if the run trains on poses alone.
+
+    Returns:
+        The record. It has an ``image_size`` only if the config's does not settle that.
+    """
+    record = describe_dataset(dataset)
+    is_described = bool(record)
+    if "fit" not in record:
+        record |= stated_framing(cfg)
+    if is_described or is_shipped(type(unwrap_dataset(dataset))):
+        record.setdefault("background", list(WHITE))
+    elif dataset is not None and is_size_left_to_data(cfg):
+        record |= measure_size(dataset)
+    return record
+
+
+def measure_size(dataset: Any) -> Framing:
+    """Return the ``image_size`` of a dataset's first item; nothing if that has no image."""
+    batch = to_batch(collate([sample_fixed(dataset, 0)]), torch.device("cpu"))
+    images = batch.driving if batch.frames is None else batch.frames
+    if images is None:
+        return {}
+    size = as_size((images.shape[-2], images.shape[-1]))
+    return {"image_size": list(size) if isinstance(size, tuple) else size}
+
+
+def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[str]:
+    """Return a warning for each built dataset whose frames are not made as they should be."""
+    lines = []
+    for name in ("train", *SCORED_SPLITS):
+        own = describe_dataset(datasets.built.get(name))
+        stated = stated_options(getattr(datasets.data, name)).get("fit")
+        if stated and own.get("fit", stated) != stated:
+            lines.append(
+                f"warning: data.{name}.fit={stated} has no effect on a prepared set, which has "
+                f"fit={own['fit']}. Prepare it again with --fit {stated}."
+            )
+        if name in SCORED_SPLITS and _differs(own, record):
+            lines.append(
+                f"warning: the frames of data.{name} are {summarize(own)}, but the training frames "
+                f"are {summarize(record)}. Predictions follow the training frames, so the scores "
+                "may not hold for them. Make the frames of both datasets alike."
+            )
+    return lines
+
+
+def _differs(own: Framing, record: Mapping[str, Any]) -> bool:
+    background = record.get("background")
+    if background not in (None, STORED) and own.get("background", background) != background:
+        return True
+    return "fit" in own and not has_same_geometry(own, record)
