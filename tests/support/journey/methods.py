@@ -112,6 +112,7 @@ METHODS = {
             **short_first_stage("factorized_video"),
         },
         parts="model.image_pipeline",
+        misfits=("own bottleneck",),  # for the losses of its first stage
         freezes_first_stage=True,
         **CLIPS,
     ),
