@@ -42,9 +42,6 @@ class Drawing:
         ref: its name, for messages.
         box: (left, top, width, height) in pixels: the part of each picture to work on.
 
-    Attributes:
-        background: the colour behind transparent pixels; None for the colours stored there.
-
     Raises:
         ConfigError, ValueError: the model takes no box, or the box is malformed.
     """
@@ -56,8 +53,11 @@ class Drawing:
         if box is not None:
             self.require_own_size("--box")
             self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"), frame_size=None)
-        is_known = self.preprocess.background is not None
-        self.background: Colour | None = self.preprocess.background_colour if is_known else WHITE
+
+    @property
+    def background(self) -> Colour | None:
+        """The colour behind transparent pixels; None for the colours that are stored there."""
+        return WHITE if self.preprocess.background is None else self.preprocess.background_colour
 
     def require_own_size(self, option: str) -> None:
         """Refuse an option that pastes into the picture, for a model that draws only its square."""

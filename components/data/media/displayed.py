@@ -69,7 +69,8 @@ def read_displayed(
         )
     if background is None:
         return np.array(colours)
-    return blend(np.dstack((colours, rgba.getchannel("A"))), background)
+    colours.putalpha(rgba.getchannel("A"))
+    return blend(np.asarray(colours), background)
 
 
 def iter_displayed(

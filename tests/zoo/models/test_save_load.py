@@ -284,9 +284,12 @@ def test_threads_do_not_count_each_others_parameters(saved):
 
 def test_preprocessing_that_changed_is_seen(saved, monkeypatch):
     fitted = preprocess.fit_image
-    monkeypatch.setattr(
-        preprocess, "fit_image", lambda *args: (fitted(*args)[0][::-1], fitted(*args)[1])
-    )
+
+    def upside_down(*args, **options):
+        image, affine = fitted(*args, **options)
+        return image[::-1], affine
+
+    monkeypatch.setattr(preprocess, "fit_image", upside_down)
     report = zoo.verify(saved, deep=True)
     assert [problem.split()[0] for problem in report.problems] == ["preprocess"]
     with pytest.raises(ValueError, match="against must be 'manifest' or 'hub', not 'Hub'"):
