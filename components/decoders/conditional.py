@@ -7,9 +7,9 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.decoders._base import ImageDecoder
 from components.layers.blocks import conv_norm_relu, init_normal, upsample2
 from components.layers.conv import Conv2d
-from components.ops.image.opacity import with_opacity
 from registry.contract import Appearance, as_encoding, need
 from registry.ports import Port, Ports, Sizes
 from registry.protocols import Encoder
@@ -17,7 +17,7 @@ from registry.roles import DECODERS, ENCODERS
 
 
 @DECODERS.register_module("decoders/conditional")
-class Conditional(nn.Module):
+class Conditional(ImageDecoder):
     """Encode the drawn pose, concatenate the appearance map, and upsample without skips.
 
     Args:
@@ -51,8 +51,7 @@ class Conditional(nn.Module):
         out_channels: int = 3,
         pose_channels: int | None = None,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         if pose_encoder is None:
             stem = ENCODERS.get("encoders/stem")
             pose_encoder = stem(in_channels=pose_channels or 1, width=width, out_channels=8 * width)
@@ -81,4 +80,4 @@ class Conditional(nn.Module):
         if appearance is not None:
             x = torch.cat((x, need(appearance, "image", "an image encoder")), dim=1)
         x = self.climb(x)
-        return with_opacity((x + 1) / 2, x)
+        return self._with_opacity((x + 1) / 2, x)

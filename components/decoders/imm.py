@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from components.decoders._base import ImageDecoder
 from components.layers.conv import Conv2d
 from components.layers.tensorflow_parity import TfUpsample2, init_truncated, tf_conv_norm_relu
 from components.ops.backend.memory_format import match_memory_format
-from components.ops.image.opacity import with_opacity
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 @DECODERS.register_module("decoders/imm")
-class Imm(nn.Module):
+class Imm(ImageDecoder):
     """Concatenate features and maps at 1/8 resolution, and upsample without skips.
 
     Args:
@@ -55,8 +55,7 @@ class Imm(nn.Module):
         white_level: float = 255.0,
         out_channels: int = 3,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         layers: list[nn.Module] = []
         inputs = appearance_channels + num_landmarks
         for c in (8 * width, 4 * width, 2 * width):
@@ -72,8 +71,8 @@ class Imm(nn.Module):
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
         drawn = match_memory_format(drawn.to(features.dtype), features)
         x = self.climb(torch.cat((features, drawn), dim=1))
-        x = x[:, : self.out_channels]
-        return with_opacity(x / self.white_level, x)
+        x = x[:, : self._num_channels]
+        return self._with_opacity(x / self.white_level, x)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         return make.maps(self.num_landmarks), Appearance(image=make.maps(self.appearance_channels))

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from components.decoders._base import ImageDecoder
 from components.layers.blocks import upsample2
 from components.layers.conv import Conv2d
-from components.ops.image.opacity import with_opacity
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 @DECODERS.register_module("decoders/inpainting_unet")
-class InpaintingUNet(nn.Module):
+class InpaintingUNet(ImageDecoder):
     """A U-Net over the drawn pose and an appearance of the same size, concatenated as channels.
 
     Args:
@@ -50,8 +50,7 @@ class InpaintingUNet(nn.Module):
         width: int = 64,
         out_channels: int = 3,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         self.input_channels = pose_channels, appearance_channels
         self.first = nn.Sequential(
             Conv2d(sum(self.input_channels), width, 3, padding=1), nn.LeakyReLU(0.2)
@@ -83,7 +82,7 @@ class InpaintingUNet(nn.Module):
         for up in self.ups:
             x = torch.cat((up(x), skips.pop()), dim=1)
         x = self.last(x)
-        return with_opacity((x + 1) / 2, x)
+        return self._with_opacity((x + 1) / 2, x)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         """Return inputs for ``registry.check``."""

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import ImageDecoder
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
 from components.layers.networks.light_unet import LightUNet as Net
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 
 @DECODERS.register_module("decoders/light_unet")
-class LightUNet(nn.Module):
+class LightUNet(ImageDecoder):
     """Part maps and the appearance spread over them -> U-Net -> colours and opacity, upsampled 2x.
 
     The last channel is the opacity, for ``compositors/opacity``. One network predicts both, since
@@ -55,8 +56,7 @@ class LightUNet(nn.Module):
         width: int = 16,
         out_channels: int = 4,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels, default=LightUNet.out_channels)
         inputs = num_landmarks + appearance_channels
         self.net = Net(inputs=inputs, width=width, outputs=width)
         self.last = nn.Sequential(

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import ImageDecoder
 from components.layers.conv import Conv2d
 from components.layers.networks.residual_hourglass import init_xavier_normal
 from components.ops.part_pooling import one_code_per_map, spread_parts
@@ -17,7 +18,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/multiscale_parts")
-class MultiscaleParts(nn.Module):
+class MultiscaleParts(ImageDecoder):
     """Start from the coarsest encoding, double the map per stage and concatenate the next encoding.
 
     The coarsest scale (4 x 4) has the maps of parts 0, 1 and their appearance; the next the maps of
@@ -57,8 +58,7 @@ class MultiscaleParts(nn.Module):
         ),
         out_channels: int = 3,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         k, d = num_landmarks, appearance_channels
         # number of part maps, and parts whose appearance is spread, coarsest scale first
         self.maps = (min(2, k), min(4, k), *(k,) * (len(widths) - 1))

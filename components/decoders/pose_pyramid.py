@@ -10,9 +10,9 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import ImageDecoder
 from components.layers.conv import Conv2d
 from components.ops.backend.memory_format import match_memory_format
-from components.ops.image.opacity import with_opacity
 from components.ops.image.rescale import resize
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
@@ -25,7 +25,7 @@ PEAK_VALUE = 1 / math.sqrt(2 * math.pi * 0.001)  # of the narrowest Gaussian in 
 
 
 @DECODERS.register_module("decoders/pose_pyramid")
-class PosePyramid(nn.Module):
+class PosePyramid(ImageDecoder):
     """Per scale: concatenate the maps of both poses, upsample by 2, and convolve twice.
 
     It also receives the source's landmarks, so it can inpaint the regions that they vacate.
@@ -62,8 +62,7 @@ class PosePyramid(nn.Module):
         out_channels: int = 3,
         pose_channels: int | None = None,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         self.appearance_channels, self.num_landmarks = appearance_channels, num_landmarks
         self.stages = nn.ModuleList()
         inputs = appearance_channels
@@ -87,7 +86,7 @@ class PosePyramid(nn.Module):
             x = torch.cat((x, *(match_memory_format(pose, x) for pose in poses)), dim=1)
             x = stage(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False))
         x = self.last(x)
-        return with_opacity(x / 2, x)
+        return self._with_opacity(x / 2, x)
 
     def _select_scale(self, drawn: Tensor, index: int) -> Tensor:
         """Return the maps of one stage; a drawing that is no pyramid is reduced to its size."""

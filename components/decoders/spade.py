@@ -7,10 +7,10 @@ from itertools import pairwise
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import ImageDecoder
 from components.layers.blocks import init_xavier
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
-from components.ops.image.opacity import with_opacity
 from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
@@ -18,7 +18,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/spade")
-class Spade(nn.Module):
+class Spade(ImageDecoder):
     """Start from the appearance at 1/16 and 1/8 of the size, upsample in SPADE blocks.
 
     Args:
@@ -56,8 +56,7 @@ class Spade(nn.Module):
         tanh: bool = False,
         out_channels: int = 3,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         k, w = num_landmarks, width
         self.start = Conv2d(appearance_channels, 4 * w, 3, padding=1)
         self.head = SpadeBlock(inputs=4 * w, outputs=4 * w, maps=k, hidden=hidden)
@@ -84,7 +83,7 @@ class Spade(nn.Module):
         for block in self.climb:
             x = block(self._upsample(x), drawn)
         x = self.last(F.leaky_relu(x, 0.2))
-        return with_opacity(((x.tanh() if self.tanh else x) + 1) / 2, x)
+        return self._with_opacity(((x.tanh() if self.tanh else x) + 1) / 2, x)
 
     @staticmethod
     def _upsample(x: Tensor) -> Tensor:

@@ -9,11 +9,11 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
+from components.decoders._base import ImageDecoder
 from components.layers.blocks import init_xavier
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
 from components.layers.spectral_norm import spectral_norm
-from components.ops.image.opacity import with_opacity
 from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
@@ -21,7 +21,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/spade_modules")
-class SpadeModules(nn.Module):
+class SpadeModules(ImageDecoder):
     """Start from the downsampled appearance; each module is one SPADE block and an upsampling.
 
     Args:
@@ -57,8 +57,7 @@ class SpadeModules(nn.Module):
         hidden: int = 128,
         out_channels: int = 3,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         self.blocks = nn.ModuleList(
             SpadeBlock(inputs=a, outputs=b, maps=num_landmarks, hidden=hidden)
             for a, b in pairwise((appearance_channels, *widths))
@@ -77,4 +76,4 @@ class SpadeModules(nn.Module):
             x = block(x, drawn)
             x = F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)
         x = self.last(F.leaky_relu(x, 0.2))
-        return with_opacity((x + 1) / 2, x)
+        return self._with_opacity((x + 1) / 2, x)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
+from components.decoders._base import ImageDecoder
 from components.layers.networks.skip_hourglass import SkipHourglass
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 
 @DECODERS.register_module("decoders/zhang")
-class Zhang(nn.Module):
+class Zhang(ImageDecoder):
     """Spread the descriptors over the sharpest maps, concatenate all maps, apply an hourglass.
 
     Args:
@@ -51,8 +52,7 @@ class Zhang(nn.Module):
         out_channels: int = 3,
         pose_channels: int | None = None,
     ) -> None:
-        super().__init__()
-        self.out_channels = out_channels
+        super().__init__(out_channels)
         self.num_parts, self.levels = num_landmarks + 1, levels
         self.appearance_channels = appearance_channels
         inputs = (pose_channels or levels * self.num_parts) + appearance_channels
