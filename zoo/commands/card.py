@@ -25,6 +25,7 @@ def run(folder: str, write: bool) -> CommandResult:
     from zoo.package import reader as package_reader
     from zoo.package import schema
     from zoo.package.card_edits import keep_custom_keys
+    from zoo.package.clones import is_clone, write_card
     from zoo.package.writer import find_stale_folders, recover, write_package
 
     root = Path(folder.removeprefix("dir:"))
@@ -42,7 +43,9 @@ def run(folder: str, write: bool) -> CommandResult:
         folder=package.root,
     )
     text = keep_custom_keys(text, old_card)
-    if write:
+    if write and is_clone(package.root):
+        write_card(package, text.encode())
+    elif write:
         files: dict[str, Any] = {path: package.root / path for path in package.manifest["files"]}
         write_package(package.root, {**files, "README.md": text.encode()}, overwrite=True)
     return CommandResult({"card": text}, text.splitlines())
