@@ -168,12 +168,28 @@ class RankSampler(Sampler[int]):
 
 
 def collate(items: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Stack items into a batch: names become a tuple; images stay uint8 until on the device."""
-    keys = items[0].keys()
-    arrays = {k: default_collate([item[k] for item in items]) for k in keys if k != "name"}
-    if "name" in keys:
-        arrays["name"] = tuple(item["name"] for item in items)
+    """Stack items into a batch: images stay uint8 until on the device.
+
+    Names become a tuple. So does an entry of ``extra`` that cannot be stacked, such as arrays of
+    unequal size; it has None for an item that lacks it.
+    """
+    extra = dict.fromkeys(key for item in items for key in select_extra(item))
+    arrays = {}
+    for key in {**items[0], **extra}:
+        if key == "name":
+            arrays[key] = tuple(item[key] for item in items)
+        elif key in extra:
+            arrays[key] = _stack_if_alike([item.get(key) for item in items])
+        else:
+            arrays[key] = default_collate([item[key] for item in items])
     return arrays
+
+
+def _stack_if_alike(values: list[Any]) -> Any:
+    try:
+        return default_collate(values)
+    except (AttributeError, KeyError, RuntimeError, TypeError, ValueError):
+        return tuple(values)
 
 
 def select_extra(item: Mapping[str, Any]) -> dict[str, Any]:
