@@ -24,6 +24,7 @@ from registry.contract import (
 from registry.image_size import as_pair
 
 BATCH_SIZE = 3
+CLIP_LENGTH = 3
 STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2, "scored": 6}  # per landmark; else 5
 
 
@@ -107,11 +108,19 @@ class Example:
             score=self.uniform(num_landmarks),
         )
 
+    def _clip_length(self) -> int:
+        """Return T, which is 3 unless a pipeline that forecasts needs more frames."""
+        if not hasattr(self.part, "forecast"):
+            return CLIP_LENGTH
+        values = (getattr(self.part, name, 0) for name in ("train_context", "steps", "context"))
+        given, steps, context = (value if isinstance(value, int) else 0 for value in values)
+        return max(CLIP_LENGTH, given + steps if given else context + (steps or 1))
+
     def states(self) -> Tensor:
-        """Landmark states (B, 3, K, S) in the predictor's parametrisation."""
+        """Landmark states (B, T, K, S) in the predictor's parametrisation; T as in a clip."""
         predictor = getattr(self.part, "predictor", self.part)
         state_size = STATE_SIZES.get(getattr(predictor, "state", ""), 5)
-        return 0.9 * self.uniform(3, self.landmarks, state_size, low=-1)
+        return 0.9 * self.uniform(self._clip_length(), self.landmarks, state_size, low=-1)
 
     def warp(self) -> LinearWarp:
         return LinearWarp(torch.eye(2) + 0.1 * self.uniform(2, 2, low=-1))
@@ -136,8 +145,8 @@ class Example:
         return replace(self.points(), prob=prob)
 
     def clip(self) -> Tensor:
-        """Frames (B, 3, 3, H, W) in [0, 1]."""
-        return self.uniform(3, 3, self.height, self.width)
+        """Frames (B, T, 3, H, W) in [0, 1]; T is 3, or what a forecast needs to train."""
+        return self.uniform(self._clip_length(), 3, self.height, self.width)
 
     def batch(self) -> Batch:
         """A batch with every field set."""
