@@ -8,6 +8,7 @@ from typing import Any
 
 from registry._compat import tables
 from registry._compat.configs import adapted_arguments, translate_component
+from registry._compat.parameter_groups import let_subclass_regroup
 from registry._compat.signatures import alias_attributes, table_key, with_old_keywords
 
 
@@ -22,6 +23,8 @@ def adapt_component(name: str, cls: Any, lookup: Callable[[str], Any], role: str
     """
     if role == "encoders" and not hasattr(cls, "in_channels"):
         cls.in_channels = _ChannelsFromTakes()
+    if role == "pipelines":
+        let_subclass_regroup(cls)
     alias_attributes(cls, tables.ATTRIBUTES.get(table_key(cls), {}))
     if renamed := tables.ARGUMENTS.get(name):
         # pipelines are what zoo.load returns, so programs may inspect their signatures

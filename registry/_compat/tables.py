@@ -184,6 +184,30 @@ ADAPTERS: dict[str, tuple[set[str], Callable[[dict[str, Any]], dict[str, Any]]]]
 SPLIT_GROUPS: dict[str, str] = {"motion": "generator"}
 # Last parameter groups, which the optimizers of runs up to 0.6.0 lack.
 ADDED_GROUPS = ("other", "losses")
+# Pipeline -> its group that had only the parameters of one part up to 0.6.0, and that part.
+WIDENED_GROUPS = {
+    "pipelines/next_frames": ("predictor", "predictor"),
+    "pipelines/regression": ("regression", "linear"),
+}
+
+_ENCODERS_WITH_LATER_FEATURES = (
+    *("autolink", "embedding", "fusion", "image_to_skeleton", "imm", "keypoint_hourglass"),
+    *("monkeynet", "pretrained", "resnet", "stem", "thewlis", "zhang"),
+)
+# Component -> the field that it did not give up to 0.6.0.
+LATER_FILLS = {
+    **{f"encoders/{name}": "features" for name in _ENCODERS_WITH_LATER_FEATURES},
+    "bottlenecks/separable": "prob",
+    "bottlenecks/skeleton_regressor": "prob",
+    "motions/layered": "weights",
+}
+# Loss -> its ``reads`` up to 0.6.0.
+FORMER_READS = {
+    "losses/flow_points": ("landmarks", "source_landmarks", "batch.flow"),
+    "losses/layers": (
+        *("layers.mask", "batch.target", "batch.scene", "batch.source", "batch.source_scene"),
+    ),
+}
 
 REGRESSOR = "keypointgan_puppets_regressor"
 # Its section train: key -> its value up to 0.5.0 (None: missing), and now.

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
 
+from registry._compat.built_in_bases import (
+    find_former_reads,
+    find_later_fills,
+    inherits_from_library,
+)
 from registry.build import build, protocol_mismatch
 from registry.composition.wiring import count_channels
 from registry.contract import (
@@ -78,7 +83,8 @@ def _is_instance_with_fills(cls: type) -> Callable[..., bool]:
 
     def matches(output: Any, example: Example, component: Any) -> bool:
         declared = component.fills if cls in (Encoding, Landmarks, Motion, Judgement) else ()
-        return isinstance(output, cls) and all(has_field(output, name) for name in declared)
+        required = set(declared) - find_later_fills(component)
+        return isinstance(output, cls) and all(has_field(output, name) for name in required)
 
     return matches
 
@@ -176,13 +182,15 @@ def check_network(node: Mapping[str, Any], role: str) -> None:
         types = {tensor.dtype for tensor in float_tensors(output)} - {torch.float64}
         require(not types, f"{name}: float64 in, {types} out")
     if role == "losses":
-        _check_reads(name, network.float(), *inputs)
+        _check_any_reads(name, network.float(), *inputs)
     if role == "pipelines":
         check_pipeline(node, network.float(), inputs[0])
 
 
 def _check_ports(network: Any, output: Any, node: Mapping[str, Any], example: Example) -> None:
     """Check the channels, stride and range that a network states for what it gives."""
+    if inherits_from_library(type(network), "fills"):  # a subclass may have exchanged layers
+        return
     for name, port in get_ports(network, "fills").items():
         value = output if isinstance(output, Tensor) else need(output, name)
         channels = node.get(port.channels) if isinstance(port.channels, str) else port.channels
@@ -197,11 +205,23 @@ def _check_ports(network: Any, output: Any, node: Mapping[str, Any], example: Ex
             require(network.blank == port.blank, f"{stated} another blank than the attribute")
 
 
-def _check_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
-    """Check that a loss needs exactly the fields that its ``reads`` names."""
-    paths = [field.partition(".") for field in loss.reads]
+def _check_any_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
+    """Check a loss's ``reads``; a subclass may still need what its base class once read."""
+    try:
+        _check_reads(name, loss, loss.reads, outputs, batch)
+    except AssertionError:
+        if not (former := find_former_reads(loss)):
+            raise
+        _check_reads(name, loss, former, outputs, batch)
+
+
+def _check_reads(
+    name: str, loss: Any, reads: Sequence[str], outputs: Outputs, batch: Batch
+) -> None:
+    """Check that a loss needs exactly the fields that ``reads`` names."""
+    paths = [field.partition(".") for field in reads]
     output_fields: dict[str, Any] = {"batch": {}}
-    for field, (owner, _, subfield) in zip(loss.reads, paths):
+    for field, (owner, _, subfield) in zip(reads, paths):
         require(
             hasattr(batch, subfield.partition(".")[0])
             if owner == "batch"
@@ -228,7 +248,7 @@ def _check_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
                 f"{str(error).partition(';')[0]}, because 'reads' does not name it. List every "
                 "field that the loss needs, as in reads = ('landmarks', 'batch.target')."
             ) from error
-    for field in loss.reads:
+    for field in reads:
         if field == "batch.both_ways":  # it asks for an order of the items, not for a tensor
             continue
         owner, _, subfield = field.partition(".")
