@@ -13,6 +13,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components._compat.decoder_sizes import select_inputs
 from components._compat.on_backbone import on_backbone
 from components._compat.rendering import compositor_layers
 from components.base_pipeline import RenderingPipeline, read_landmarks
@@ -330,8 +331,11 @@ class Reconstruction(RenderingPipeline):
         self, drawn: Tensor, appearance: Appearance | None, source: Tensor, source_pose: Pose | None
     ) -> Tensor:
         decoder = self.decoder
-        appearance = conform_appearance(decoder, appearance, drawn, source_pose, source, self.blank)
-        return decoder(conform_drawing(decoder, drawn, source, self.blank), appearance)
+        conformed = (
+            conform_drawing(decoder, drawn, source, self.blank),
+            conform_appearance(decoder, appearance, drawn, source_pose, source, self.blank),
+        )
+        return decoder(*select_inputs(decoder, conformed, (drawn, appearance), source))
 
     def _render(
         self, drawn: Tensor, appearance: Appearance | None, source: Tensor, source_pose: Pose | None

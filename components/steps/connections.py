@@ -7,9 +7,11 @@ from dataclasses import replace
 
 from torch import Tensor
 
+from components._compat.decoder_sizes import may_have_own_strides
 from components.ops.image.rescale import resize, shrink
 from components.steps.conform import conform_appearance, conform_drawing
 from components.steps.connect_encoder import connect_encoder
+from registry.composition.misfit import MisfitError
 from registry.composition.wiring import Wiring
 from registry.contract import (
     Appearance,
@@ -70,10 +72,13 @@ def connect_reconstruction(wiring: Wiring) -> None:
         found = as_encoding(wiring.run("appearance_encoder", *inputs))
         appearance = as_appearance(found, drawn)
     decoder = wiring.get_class("decoder")
-    appearance = conform_appearance(decoder, appearance, drawn, pose, image, blank)
-    wiring.offer("appearance", appearance, "appearance_encoder")
+    conformed = conform_appearance(decoder, appearance, drawn, pose, image, blank)
+    wiring.offer("appearance", conformed, "appearance_encoder")
     wiring.offer("drawn", drawn, "rasterizer")
-    foreground = _connect_decoder(wiring, conform_drawing(decoder, drawn, image, blank), appearance)
+    choices = [(conform_drawing(decoder, drawn, image, blank), conformed)]
+    if may_have_own_strides(decoder):
+        choices.append((drawn, appearance))
+    foreground = _connect_decoder_to_any(wiring, choices)
     _connect_compositor(wiring, foreground, drawn, blank)
     if wiring.argument("feature_decoder"):
         _connect_feature_decoder(wiring, "feature_decoder", drawn, encoding)
@@ -138,6 +143,17 @@ def _connect_decoder(wiring: Wiring, *inputs: object) -> Tensor:
         reason = f"it takes images of the shape {needed}, and gets {tuple(foreground.shape[1:])}"
         raise wiring.misfit("compositor" if compositor else "", "decoded", reason)
     return foreground
+
+
+def _connect_decoder_to_any(wiring: Wiring, choices: Sequence[Sequence[object]]) -> Tensor:
+    """Connect the decoder to the first inputs that fit; otherwise raise the first misfit."""
+    misfits = []
+    for inputs in choices:
+        try:
+            return _connect_decoder(wiring, *inputs)
+        except MisfitError as misfit:
+            misfits.append(misfit)
+    raise misfits[0]
 
 
 def _connect_compositor(wiring: Wiring, foreground: Tensor, drawn: Tensor, blank: float) -> None:
