@@ -9,6 +9,7 @@ from typing import Any
 
 from registry._compat import tables
 from registry._compat.built_in_bases import built_in_names, is_built_in
+from registry._compat.configs import matches_groups
 
 Groups = dict[str, list[Any]]
 
@@ -47,19 +48,42 @@ def _remove_once(groups: Groups, inherited: Groups, repeated: set[int]) -> Group
     return groups
 
 
-def renumber_saved_state(
-    state: dict[str, Any], pipeline: Any, groups: Sequence[Mapping[str, Any]]
-) -> bool:
-    """Fit an optimizer's state of 0.6.0 to groups that now have another order, or more parameters.
+def thaw_trained_networks(state: Mapping[str, Any], module: Any) -> None:
+    """Let a resumed run go on training its losses' pretrained networks, if 0.7.0 began it so.
 
     Args:
-        state: from a checkpoint; changed in place if it fits.
-        pipeline: the one that it was saved with.
-        groups: the ``param_groups`` of the present optimizer.
-
-    Returns:
-        Whether it fits.
+        state: of the optimizer, from the checkpoint.
+        module: the run's ``TrainModule``, which has frozen them.
     """
+    frozen = {p for parameters in getattr(module, "pretrained", {}).values() for p in parameters}
+    if not frozen:
+        return
+    groups = (group for group in state["param_groups"] if group.get("name") == "losses")
+    num_saved = sum(len(group["params"]) for group in groups)
+    num_trained = sum(parameter.requires_grad for parameter in module.losses.parameters())
+    if num_saved == num_trained + len(frozen):
+        for parameter in frozen:
+            parameter.requires_grad_(True)
+
+
+def fit_saved_groups(
+    state: dict[str, Any], module: Any, groups: Sequence[Mapping[str, Any]]
+) -> bool:
+    """Return whether the saved state of an optimizer belongs to the present parameter groups.
+
+    Args:
+        state: from a checkpoint. One of 0.6.0 is renumbered in place if the groups now have another
+            order, or more parameters.
+        module: the pipeline that it was saved with, or its ``TrainModule``.
+        groups: the ``param_groups`` of the present optimizer.
+    """
+    stored = [(group.get("name"), len(group["params"])) for group in state["param_groups"]]
+    current = [(group["name"], len(group["params"])) for group in groups]
+    pipeline = getattr(module, "pipeline", module)
+    return matches_groups(stored, current) or _renumber(state, pipeline, groups)
+
+
+def _renumber(state: dict[str, Any], pipeline: Any, groups: Sequence[Mapping[str, Any]]) -> bool:
     saved = {group.get("name"): group for group in state["param_groups"] if group["params"]}
     names = [group["name"] for group in groups]
     if len(set(names)) < len(names) or not saved.keys() <= set(names):

@@ -147,7 +147,11 @@ class Job:
             check_metrics(pipeline, metrics)
         self.framing = record_framing(cfg, self.datasets("train"))
         self.module = TrainModule(
-            pipeline, losses, transforms, rematerialize=self.settings.checkpointing
+            pipeline,
+            losses,
+            transforms,
+            rematerialize=self.settings.checkpointing,
+            loss_nodes=cfg.get("losses"),
         )
         to_channels_last(self.module)
         self.feature_cache.precision = self._select_precision()

@@ -10,8 +10,9 @@ from typing import Any
 
 import torch
 
-from registry._compat.configs import matches_groups, translate_config
+from registry._compat.configs import translate_config
 from registry._compat.former_recipe import FORMERLY_IGNORED, as_stored
+from registry._compat.parameter_groups import fit_saved_groups, thaw_trained_networks
 from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
@@ -145,18 +146,18 @@ def check_resumable(
 
 
 def check_optimizer_state(
-    state: Mapping[str, Any], pipeline: Any, settings: Train, file: str, cfg: Mapping[str, Any]
+    state: dict[str, Any], pipeline: Any, settings: Train, file: str, cfg: Mapping[str, Any]
 ) -> None:
-    """Check the optimizer state of a checkpoint against the parameters of a pipeline.
+    """Check the optimizer state of a checkpoint against a pipeline; upgrade it if it is older.
 
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.
     """
+    thaw_trained_networks(state, pipeline)
     groups = build_optimizer(
         pipeline, settings, runner_settings(cfg).get("optim_wrapper")
     ).param_groups
-    saved_sizes = [(group.get("name"), len(group["params"])) for group in state["param_groups"]]
-    if not matches_groups(saved_sizes, [(group["name"], len(group["params"])) for group in groups]):
+    if not fit_saved_groups(state, pipeline, groups):
         raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")
     parameters = dict(enumerate(p for group in groups for p in group["params"]))
     if get_optimizer_config(cfg):  # only the optimizer itself knows the form of its state

@@ -18,6 +18,7 @@ from registry.contract import Batch
 from registry.data.loader import to_batch
 from registry.errors import ConfigError, format_error
 from registry.field_checks import adds_source_landmarks
+from registry.fixed_networks import freeze_evaluating_networks, freeze_pretrained_networks
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
 from registry.training.finite_check import FiniteCheck
 from registry.training.rematerialize import Rematerializer
@@ -31,23 +32,6 @@ class _IdentityPreprocessor(nn.Module):
         return data
 
 
-def _freeze_fixed_networks(losses: Mapping[str, nn.Module]) -> Iterator[str]:
-    """Freeze the networks that a loss has put into evaluation mode, and yield a note for each loss.
-
-    A pretrained network that is trained to lower its own loss learns to ignore its input.
-    """
-    for name, loss in losses.items():
-        fixed = [module for module in loss.modules() if not module.training]
-        trainable = [p for m in fixed for p in m.parameters(recurse=False) if p.requires_grad]
-        for parameter in trainable:
-            parameter.requires_grad_(False)
-        if trainable:
-            yield (
-                f"losses.{name} has a network in evaluation mode, whose parameters are therefore "
-                "not trained. Freeze them with requires_grad_(False), or remove its eval()."
-            )
-
-
 class TrainModule(BaseModel):  # type: ignore[misc]
     """Pipeline and losses in one module, which is wrapped, optimized and saved.
 
@@ -57,9 +41,11 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         transforms: batch transforms.
         rematerialize: recompute cheap activations in the backward pass (``train.checkpointing``).
             This installs saved-tensor hooks, under which ``torch.func.grad`` does not work.
+        loss_nodes: the configs of the losses, with which their pretrained networks are found.
 
     Attributes:
         notes: a warning for each loss in which a network has been frozen.
+        pretrained: the parameters of the pretrained ones among these networks, by their warning.
     """
 
     def __init__(
@@ -69,11 +55,14 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         transforms: Any,
         *,
         rematerialize: bool = False,
+        loss_nodes: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(data_preprocessor=_IdentityPreprocessor())
         self.pipeline = pipeline
         self.losses = nn.ModuleDict(losses)
-        self.notes = list(_freeze_fixed_networks(losses))
+        self.notes = list(freeze_evaluating_networks(losses))
+        self.pretrained = freeze_pretrained_networks(losses, loss_nodes or {})
+        self.notes += self.pretrained
         self.transforms = transforms
         self.rematerializer = Rematerializer() if rematerialize else None
         self.finite_check = FiniteCheck()

@@ -60,3 +60,18 @@ def test_an_edited_card_is_reported_and_rewritten_with_its_terms(tmp_path, monke
     zoo.save(zoo.load(copy), copy, name="mouse", license="mit", overwrite=True)
     fields = ModelCard.load(copy / "README.md").data
     assert (fields["extra_gated_prompt"], fields["license"]) == ("Ask.", "mit")
+
+
+@pytest.mark.slow
+def test_a_card_is_written_in_a_clone_and_no_other_file_changes(tmp_path):
+    folder = shutil.copytree(ROOT / "zoo/bundled/distilled-mouse", tmp_path / "mouse")
+    (folder / ".gitattributes").write_text("* -text\n")
+    clone = clone_as_on_windows(folder)
+    card = clone / "README.md"
+    card.write_bytes(card.read_bytes().replace(b"<!-- notes -->\n", b"<!-- notes -->\nMine.\n", 1))
+    assert main(["card", str(clone), "--write"]) == 0
+    assert "Mine." in card.read_text("utf-8")
+    status = subprocess.check_output(["git", "status", "--porcelain"], cwd=clone, text=True)
+    assert status.splitlines() == [" M README.md", " M manifest.json"]
+    (clone / ".gitattributes").unlink()  # without it, the card must match the manifest
+    assert open_package(clone).config["name"] == "distilled-mouse"
