@@ -12,6 +12,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -186,10 +187,10 @@ def collate(items: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
 
 
 def _stack_if_alike(values: list[Any]) -> Any:
-    try:
-        return default_collate(values)
-    except (AttributeError, KeyError, RuntimeError, TypeError, ValueError):
-        return tuple(values)
+    if all(value is not None for value in values):
+        with suppress(AttributeError, KeyError, RuntimeError, TypeError, ValueError):
+            return default_collate(values)
+    return tuple(values)
 
 
 def select_extra(item: Mapping[str, Any]) -> dict[str, Any]:
