@@ -22,9 +22,9 @@ def let_subclass_regroup(cls: Any) -> None:
     """
     base = next((each for each in cls.__mro__ if is_built_in(each)), None)
     inherited = getattr(base, "parameter_groups", None)
-    own = getattr(cls, "parameter_groups", None)
-    if inherited is None or own is None or own is inherited:
+    if inherited is None or cls.parameter_groups is inherited:
         return
+    own = cls.parameter_groups
 
     @functools.wraps(own)
     def parameter_groups(self: Any, *args: Any, **kwargs: Any) -> Groups:
