@@ -129,4 +129,4 @@ def _build_with_seed(build_loss: Any, node: Any, path: str, seed: int) -> nn.Mod
 def _is_fixed_layer(name: str, parameter: Tensor) -> bool:
     """Return whether a parameter is a layer's matrix or kernel, and more than a plain start."""
     is_weight = parameter.ndim > 1 and not WEIGHT_NAMES.isdisjoint(name.split("."))
-    return is_weight and len(parameter.unique()) > MAX_PLAIN_VALUES
+    return is_weight and len(torch.unique(parameter)) > MAX_PLAIN_VALUES

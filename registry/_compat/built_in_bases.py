@@ -33,13 +33,13 @@ def may_predate_base_pipeline(cls: type) -> bool:
     return not is_built_in(cls) and (extends_pipeline or "base_pipeline" not in bases)
 
 
-def find_later_fills(network: Any) -> set[str]:
-    """Return the fields that a network with a user's class in it may give or not, whatever it says.
+def find_later_fills(component: Any) -> set[str]:
+    """Return the fields that a part with a user's class in it may give or not, whatever it says.
 
     These are the fields that its built-in parts and bases have gained. An older class neither
     states them nor passes them on, although it may inherit or copy their ``fills``.
     """
-    parts = network.modules() if hasattr(network, "named_modules") else [network]
+    parts = component.modules() if hasattr(component, "named_modules") else [component]
     classes = {type(part) for part in parts if not type(part).__module__.startswith("torch.")}
     if all(map(is_built_in, classes)):
         return set()

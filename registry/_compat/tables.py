@@ -200,6 +200,7 @@ LATER_FILLS = {
     "bottlenecks/separable": "prob",
     "bottlenecks/skeleton_regressor": "prob",
     "motions/layered": "weights",
+    "transforms/both_ways": "both_ways",
 }
 # Loss -> its ``reads`` up to 0.6.0.
 FORMER_READS = {

@@ -432,6 +432,15 @@ def test_a_bottleneck_around_a_built_in_one_need_not_pass_on_its_heatmaps(regist
     registry.check("pipelines/detector", encoder=classes.DETECTOR["encoder"], bottleneck=node)
 
 
+def test_a_subclass_of_both_ways_may_make_a_batch_of_its_own(register):
+    class ImagesOnly(get("transforms/both_ways")):
+        def __call__(self, batch, seeds):
+            both = super().__call__(batch, seeds)
+            return Batch(source=both.source, driving=both.driving, target=both.target)
+
+    registry.check(register("transforms", ImagesOnly)["type"])
+
+
 def test_a_subclass_of_the_regressor_gives_a_score_without_stating_it(register):
     class Scored(get("bottlenecks/skeleton_regressor")):
         def forward(self, maps):
