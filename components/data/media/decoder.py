@@ -203,6 +203,13 @@ class VideoDecoder:
             image = cast(Frame, cv2.cvtColor(bgr, cv2.COLOR_BGR2RGB))
         return orientation.apply(image)
 
+    def read_first_rgba(self) -> Frame | None:
+        """Return the first frame as (H, W, 4) uint8; None without an alpha channel, or of a GIF."""
+        for _, frame in itertools.islice(self.decode(), 1):
+            if not self._is_gif and any(part.is_alpha for part in frame.format.components):
+                return cast(Frame, frame.to_ndarray(format="rgba"))
+        return None
+
     def to_gray(self, frame: av.VideoFrame) -> Frame:
         """Return the luma of a frame, upright as (H, W) uint8; valid where `is_gray_444` holds."""
         luma, gain = _plane(frame, 0), 255 / (_WHITE - _BLACK)

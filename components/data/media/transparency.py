@@ -9,6 +9,7 @@ from pathlib import Path
 import numpy as np
 from PIL import Image, ImageOps
 
+from components.data.media.files import is_video
 from components.data.media.images import (
     PILLOW_ERRORS,
     Frame,
@@ -16,6 +17,7 @@ from components.data.media.images import (
     read_frame,
     read_image,
 )
+from components.data.media.video import VideoReader
 from registry.framing import STORED
 
 Colour = tuple[int, int, int]
@@ -70,18 +72,31 @@ def read_on(
 def find_background(files: Sequence[Path]) -> list[int] | str | None:
     """Return what datasets, which read the stored values, show where some images are transparent.
 
+    Args:
+        files: images, or videos, of which the first frame counts.
+
     Returns:
         The colour [R, G, B] on which the images look as they are stored; ``"stored"`` if there is
         no such colour; None if they are opaque.
     """
     colour = None
     for file in files:
-        if (rgba := read_rgba(file)) is None:
+        rgba = _read_video_rgba(file) if is_video(file) else read_rgba(file)
+        if rgba is None:
             continue
-        stored = read_frame(file)
+        stored = rgba[..., :3] if is_video(file) else read_frame(file)
         hidden = stored[rgba[..., 3] == rgba[..., 3].min()]
         red, green, blue = colour or np.median(hidden, axis=0).astype(int).tolist()
         colour = red, green, blue
         if np.abs(blend(rgba, colour).astype(int) - stored).mean() > MAX_MEAN_DIFFERENCE:
             return STORED
     return None if colour is None else list(colour)
+
+
+def _read_video_rgba(path: Path) -> Frame | None:
+    """Return a video's first frame as `read_rgba` returns an image."""
+    with suppress(OSError):  # a prepared set does not need its recording to be readable
+        rgba = VideoReader(path).read_first_rgba()
+        if rgba is not None and rgba[..., 3].min() < OPAQUE:
+            return rgba
+    return None

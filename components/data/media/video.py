@@ -136,6 +136,11 @@ class VideoReader:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
         self.finish_pass(times_ms, has_failed=decoder.has_failed)
 
+    def read_first_rgba(self) -> Frame | None:
+        """Return the first frame as (H, W, 4) uint8 if reading drops its alpha channel."""
+        decoder = self._open()
+        return None if isinstance(decoder, TiffDecoder) else decoder.read_first_rgba()
+
     def skip_color_if_gray(self) -> None:
         """Decode twice as fast from now on if this is a grayscale video in H.264 4:4:4.
 

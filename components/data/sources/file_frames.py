@@ -186,7 +186,7 @@ class FileFrames:
             size, *other_sizes = {self._original_size(clip, 0) for clip in clips}
             if not other_sizes:
                 record["frame_size"] = [int(side) for side in size]
-        files = [file for clip in self._clips if clip.reader is None for file in clip.paths]
+        files = [file for clip in self._clips for file in clip.paths]
         sample = [files[index] for index in sample_indices(len(files))] if files else []
         if background := find_background(sample):
             record["background"] = background

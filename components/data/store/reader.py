@@ -21,6 +21,7 @@ from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, make_labels
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.media.bit_depth import sample_indices
+from components.data.media.files import is_video
 from components.data.media.resize import (
     DEFAULT_CROP_SCALE,
     Crop,
@@ -231,14 +232,16 @@ class FrameStore:
         return record
 
     def describe_framing(self) -> Framing:
-        """Return `describe_fit`, and the background of those original images that still exist."""
+        """Return `describe_fit`, and the background of those original files that still exist."""
         record = self.describe_fit()
         ends = np.cumsum(self.lengths)
         numbers = np.array(sample_indices(int(ends[-1])))
         clips = np.searchsorted(ends, numbers, side="right")
         times = numbers - ends[clips] + self.lengths[clips]
         files = map(self.source_image, clips.tolist(), times.tolist())
-        if background := find_background([file for file in files if file]):
+        recordings = [Path(self.file(clip)) for clip in np.unique(clips).tolist()]
+        videos = [file for file in recordings if file.is_file() and is_video(file)]
+        if background := find_background([*filter(None, files), *videos]):
             record["background"] = background
         return record
 

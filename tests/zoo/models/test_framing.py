@@ -19,6 +19,7 @@ import zoo
 from components.data.media.transparency import find_background
 from registry.framing import stated_framing
 from registry.io import checkpoint
+from tests.support.journey.recordings import as_video, make_frames
 from zoo.cli.app import main
 from zoo.models.export import METADATA_KEY
 from zoo.models.preprocess import Preprocess
@@ -210,6 +211,13 @@ def test_the_background_is_the_one_colour_that_files_store():
     assert find_background([Path("opaque/0.png")]) is None
     assert find_background([Path("opaque/0.png"), Path("green/0.png")]) == [0, 200, 0]
     assert find_background([Path("green/0.png"), Path("red/0.png")]) == "stored"
+
+
+def test_the_background_of_a_video_is_the_colour_that_it_stores():
+    frames = make_frames(seed=0, transparent="black")
+    assert find_background([Path(as_video(frames, "stretch"))]) == [0, 0, 0]
+    frames[..., 3] = 255
+    assert find_background([Path(as_video(frames, "stretch"))]) is None
 
 
 @pytest.mark.slow
