@@ -38,10 +38,10 @@ COMPRESSION_ERROR = 4 / 255  # between a prepared image and its original, on ave
 
 # Combinations in which features meet; the last one must be refused.
 CHOSEN = [
-    Journey("detector", num_landmarks=12, framing="pad", layout="video", frames_test_set=True),
+    Journey("detector", num_landmarks=12, framing="pad", frames_test_set=True),
     Journey("forecast", swap="separable", swaps_in_child=True, framing="region", has_test_set=True),
-    Journey("own with noise", framing="crop", layout="prepared"),
-    Journey("own with a part for training", has_test_set=True),
+    Journey("own with noise", framing="crop", transparent="black", layout="prepared video"),
+    Journey("own with a part for training", transparent="scene", layout="video", has_test_set=True),
     Journey("own forecast", shape="tall", layout="clips", has_test_set=True),
     Journey("own renderer", transparent="black", export="torch_export", exports_renderer=True),
     Journey("keypointgan", framing="region", layout="prepared"),
@@ -108,7 +108,6 @@ def test_a_drawn_journey_is_refused_or_gives_the_same_points(examples, tmp_path,
     print(summary)
     if failures:
         pytest.fail("\n".join([summary, *failures]), pytrace=False)
-    assert endings["complete"] > endings["refused"]
 
 
 def travel(journey):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, fields
+from functools import partial
 
 import torch
 from hypothesis import strategies as st
@@ -23,7 +24,8 @@ LAYOUTS = {
     "folder": recordings.as_folder,
     "clips": recordings.as_clips,
     "video": recordings.as_video,
-    "prepared": recordings.as_prepared_set,
+    "prepared": partial(recordings.as_prepared_set, layout=recordings.as_folder),
+    "prepared video": partial(recordings.as_prepared_set, layout=recordings.as_video),
 }
 EXPORTS = {  # format -> suffix, and how a program without this library reads the file
     "torchscript": (".pt", lambda file: torch.jit.load(file)),
@@ -41,7 +43,7 @@ CHOICES = {
     "shape": list(SHAPES),
     "framing": list(FRAMINGS),
     "transparent": [None, None, "black", "scene"],
-    "layout": list(LAYOUTS),
+    "layout": [*LAYOUTS, "folder", "clips", "video"],
     "has_test_set": [False, True],
     "frames_test_set": [False, True],
     "measures_images": [True, False],
@@ -76,7 +78,7 @@ class Journey:
 
     @property
     def is_prepared(self):
-        return self.layout == "prepared"
+        return self.layout.startswith("prepared")
 
     @property
     def may_be_refused(self):

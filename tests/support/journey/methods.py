@@ -103,6 +103,7 @@ METHODS = {
         "forecast_video",
         {
             "width": 4,
+            "model.image_pipeline.encoder.encoder.levels": 1,
             "model.predictor.width": 4,
             "model.predictor.depth": 1,
             "model.train_context": 2,

@@ -80,9 +80,9 @@ def as_video(frames, fit):
     return "recording.mov"
 
 
-def as_prepared_set(frames, fit):
+def as_prepared_set(frames, fit, layout):
     """Store squares; unlike the other layouts, this one decides how frames are fitted."""
-    options = {"raw": as_folder(frames, fit), "autocrop": False}
+    options = {"raw": layout(frames, fit), "autocrop": False}
     origin = {"reader": "video", "options": options}
     prepare(Video(**options), "prepared", origin=origin, image_size=PREPARED_SIZE, fit=fit)
     return "prepared"
