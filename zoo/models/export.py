@@ -155,7 +155,7 @@ def export(
             "inputs": net.inputs,
             "outputs": net.outputs,
             "image_size": size,
-            "preprocess": framing,
+            **({"preprocess": framing} if framing else {}),
             "range": [0, 1],
             "takes_crops": takes_crops,
             "keypoints": getattr(model, "keypoints", None),

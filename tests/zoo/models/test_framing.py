@@ -221,6 +221,15 @@ def test_the_background_of_a_video_is_the_colour_that_it_stores():
 
 
 @pytest.mark.slow
+def test_a_prepared_set_has_the_background_of_its_originals():
+    write_frames(hidden=(0, 200, 0))
+    run("prepare video clips --out set --size 32 --set autocrop=False")
+    dataset = registry.build({"type": "datasets/frames", "root": "set", "image_size": 32})
+    np.testing.assert_allclose(dataset.image(0)[0, 0], (0, 200, 0), atol=2)
+    assert dataset.describe_framing() == {"fit": "stretch", "background": [0, 200, 0]}
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("hidden", [None, (0, 0, 0)])
 def test_every_reader_puts_the_colour_of_training_behind_transparency(hidden, capsys):
     write_frames(hidden=hidden)
