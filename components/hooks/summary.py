@@ -13,6 +13,7 @@ from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
 from components.steps.rendering import as_renders
+from components.steps.schedule_notes import describe_early_end, describe_scheduler_end
 from components.steps.still_landmarks import describe_still_landmarks
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
@@ -27,7 +28,7 @@ from registry.roles import HOOKS
 from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
-from registry.training.lr_schedule import describe_early_end, describe_scheduler_end, lr_factor
+from registry.training.lr_schedule import lr_factor
 from registry.training.optimizer import get_optimizer_config
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}

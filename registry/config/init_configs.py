@@ -70,7 +70,8 @@ class InitConfigResolver:
             _name_init_files(original, self.files)
             init_original = read_with_data(self.data, init_source, {}, True)
             edits = _edits_since_named(name, self.edits)
-            base, of_children = original, {}
+            base = original
+            of_children: dict[str, Any] = {}
             if len(self.files) > 1 and not is_resolved(init_source):
                 base, of_children = self._find_changes(original, init_original, edits)
             shared = init_from.shared_options({**of_children, **options}, base, name, init_original)

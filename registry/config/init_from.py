@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from registry.composition.misfit import get_node
+from registry.config.edits import walk
 from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError
 
@@ -196,29 +197,15 @@ def _map_key(key: str, cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str,
     component_key = "data.prior" if key == "data.prior_size" else key
     if not f"{component_key}.".startswith(("model.", "data.prior.")):
         return []
-    component = _enclosing_component(cfg, component_key)
-    return (
-        [key]
-        if component is not None and component == _enclosing_component(init_cfg, component_key)
-        else []
-    )
+    own, theirs = (_enclosing_component(each, component_key) for each in (cfg, init_cfg))
+    return [key] if own is not None and own == theirs else []
 
 
 def _enclosing_component(cfg: Mapping[str, Any], key: str) -> tuple[str, str] | None:
     """Return path and type of the innermost component at or above a dotted key."""
-    node: Any = cfg
-    component, path = None, ""
-    for segment in key.split("."):
-        if isinstance(node, list) and segment.isdigit() and int(segment) < len(node):
-            node = node[int(segment)]
-        elif isinstance(node, Mapping) and segment in node:
-            node = node[segment]
-        else:
-            break
-        path += f".{segment}"
-        if isinstance(node, Mapping) and "type" in node:
-            component = (path, str(node["type"]))
-    return component
+    types = {path.removesuffix("type"): v for path, v in walk(cfg) if path.endswith(".type")}
+    enclosing = [(path, str(name)) for path, name in types.items() if f"{key}.".startswith(path)]
+    return max(enclosing, default=None)
 
 
 def flatten(node: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -51,8 +51,9 @@ def load_fitting_layers(
     stay_random = _find_frozen(module).intersection(new) if will_train else new
     fitting_size = _count(wanted) - _count({key: own[key] for key in new})
     if stay_random or fitting_size < MIN_FITTING_SHARE * min(_count(wanted), _count(saved)):
+        offered = {key: value for key, value in saved.items() if key not in ignored}
         try:
-            checkpoint.check_state_dict({k: saved[k] for k in wanted if k in saved}, wanted, label)
+            checkpoint.check_state_dict(offered, wanted, label)
         except ConfigError as error:
             raise ConfigError(f"{error} {FROZEN_ADVICE if stay_random else advice}") from error
 
@@ -82,7 +83,7 @@ def _count(state: State) -> int:
 def _match_layers(module: nn.Module, saved: State) -> dict[str, str]:
     """Return, for each key of a module's state dict whose layer fits, its key in ``saved``.
 
-    A layer fits if all its tensors are stored with the same shapes. Where a head has been put on an
+    A layer fits if it is stored with the same tensors and shapes. Where a head has been put on an
     encoder, so that this has become the head's ``encoder``, its weights are found too.
     """
     own = module.state_dict()
@@ -99,6 +100,8 @@ def _match_layers(module: nn.Module, saved: State) -> dict[str, str]:
 def _match(own: State, saved: State, prefix: str, saved_prefix: str) -> dict[str, str]:
     keys = {key: saved_prefix + key.removeprefix(prefix) for key in own if key.startswith(prefix)}
     unfit = {_layer(key) for key, stored in keys.items() if not _fits(saved.get(stored), own[key])}
+    surplus = {_layer(stored) for stored in saved.keys() - keys.values()}  # such as a bias
+    unfit |= {_layer(key) for key, stored in keys.items() if _layer(stored) in surplus}
     return {key: stored for key, stored in keys.items() if _layer(key) not in unfit}
 
 

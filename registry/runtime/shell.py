@@ -1,4 +1,4 @@
-"""Quoting of the commands that are printed for the user to paste."""
+"""The commands that are printed for the user to paste, and their quoting."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 PROGRAM = "keypoint-zoo"
@@ -33,3 +34,28 @@ def quote(argument: str) -> str:
 def join(arguments: Iterable[str]) -> str:
     """Return a command line with each argument quoted by :func:`quote`."""
     return " ".join(map(quote, arguments))
+
+
+def resume_command(
+    config: str | Path,
+    work_dir: str | Path,
+    *flags: str,
+    options: Sequence[str] = (),
+    program: str = PROGRAM,
+) -> str:
+    """Return the command that resumes a run, quoted for the
+
+    Args:
+        config: as it was given.
+        work_dir: of the run.
+        flags: other flags of the command that started it, such as ``--amp``.
+        options: its ``--cfg-options``.
+        program: how the command begins.
+
+    Example:
+        >>> resume_command("mice.py", "runs/1", options=["image_size=32"])
+        'keypoint-zoo train mice.py --work-dir runs/1 --resume --cfg-options image_size=32'
+    """
+    command = [*program.split(), "train", str(config), "--work-dir", str(work_dir), *flags]
+    command.append("--resume")
+    return join([*command, "--cfg-options", *options] if options else command)

@@ -1,13 +1,8 @@
-"""The piecewise linear schedule of ``train.lr_factors``, and whether a schedule fits its run."""
+"""The piecewise linear schedule of ``train.lr_factors``."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
 from typing import Any
-
-# A decay that ends before this share of a run was probably written for a shorter one.
-MIN_DECAY_SHARE = 0.9
-MIN_STEP_SHARE = 0.6  # the last rate of a schedule in steps is meant to hold for a while
 
 
 def lr_factor(points: Any, iteration: int) -> float:
@@ -31,44 +26,3 @@ def lr_factor(points: Any, iteration: int) -> float:
         return float(before[-1][1])
     (start, start_factor), (end, end_factor) = before[-1], after[0]
     return float(start_factor + (end_factor - start_factor) * (iteration - start) / (end - start))
-
-
-def describe_early_end(points: Any, iterations: int) -> str:
-    """Return a note if ``train.lr_factors`` has fallen long before a run ends; else ''."""
-    if not points or points[-1][1] >= max(factor for _, factor in points):
-        return ""  # a warm-up
-    end, factor = points[-1]
-    if end >= iterations * (MIN_STEP_SHARE if points[-2][0] == end else MIN_DECAY_SHARE):
-        return ""
-    return (
-        f"the schedule train.lr_factors ends at iteration {end:g}, so the last "
-        f"{iterations - end:g} of {iterations} iterations run at {100 * factor:g} % of the "
-        "learning rate. To stretch it, set train.lr_factors too."
-    )
-
-
-def describe_scheduler_end(schedulers: Sequence[Mapping[str, Any]], iterations: int) -> str:
-    """Return a note if ``param_scheduler`` ends long before a run does, or after it; else ''."""
-    ends = [_last_change(node, iterations) for node in schedulers if not _is_warm_up(node)]
-    end, share = max(ends, default=(iterations, 1.0))
-    if share * iterations <= end <= iterations:
-        return ""
-    return (
-        f"the schedule param_scheduler ends at iteration {end}, but the run at {iterations}. To "
-        "make them agree, change its end, T_max or milestones."
-    )
-
-
-def _is_warm_up(node: Mapping[str, Any]) -> bool:
-    if node["type"].startswith("Linear"):
-        return bool(node.get("start_factor", 1 / 3) <= node.get("end_factor", 1))
-    return "Warmup" in node["type"] or node["type"].startswith("Constant")
-
-
-def _last_change(node: Mapping[str, Any], iterations: int) -> tuple[int, float]:
-    """Return the iteration at which a scheduler's plan ends, and the share that it should reach."""
-    begin, milestones = node.get("begin", 0), node.get("milestones")
-    lengths = [node.get("T_max"), node.get("total_steps"), sum(node.get("periods") or ())]
-    ends = [begin + length for length in (*lengths, max(milestones or [0])) if length]
-    end = min([*ends, node["end"]] if "end" in node else ends, default=iterations)
-    return end, MIN_STEP_SHARE if milestones else MIN_DECAY_SHARE

@@ -9,9 +9,11 @@ from typing import Any
 
 from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_start, replaces_random_vgg
 from registry.build import build, build_model, is_component, resolve
+from registry.config.edits import walk
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import is_recipe, parse_section
 from registry.config.swaps import get_notes
+from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import provenance
@@ -22,7 +24,6 @@ from registry.training.dashboards import Dashboards
 from registry.training.dry_run import dry_run
 from registry.training.initial_weights import FindWeights, InitialWeights, load_initial_weights
 from registry.training.stages import Stage, find_init_dirs
-from registry.training.work_dir import digest_training_data
 from registry.typecheck import get_arguments
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
@@ -135,15 +136,11 @@ def _fetch_weights(stage: Stage) -> None:
             raise ConfigError(f"{error} On the command line: --cfg-options {options}") from error
 
 
-def _pretrained_components(node: Any, path: str) -> Iterator[tuple[str, Mapping[str, Any], str]]:
+def _pretrained_components(section: Any, name: str) -> Iterator[tuple[str, Any, str]]:
     """Yield key, config and weight argument of components that read weights, inner ones first."""
-    if isinstance(node, (list, tuple)):
-        node = dict(enumerate(node))
-    if not isinstance(node, Mapping):
-        return
-    for key, value in node.items():
-        yield from _pretrained_components(value, f"{path}.{key}")
-    if is_component(node):
+    for path, node in sorted(walk({name: section}), key=lambda item: -item[0].count(".")):
+        if not is_component(node):
+            continue
         parameters = get_arguments(resolve(node["type"], path)) or {}
         for argument in WEIGHT_ARGUMENTS:
             source = node.get(argument, getattr(parameters.get(argument), "default", None))

@@ -17,6 +17,7 @@ from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import warn_of_ignored_keys
 from registry.data import out_of_distribution
+from registry.data.digests import digest_training_data
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
@@ -26,6 +27,7 @@ from registry.runtime import shell
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
+from registry.runtime.shell import resume_command
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.custom_hooks import build_hooks
 from registry.training.dashboard_backends import Status
@@ -40,11 +42,9 @@ from registry.training.stages import Stage, find_init_dirs, list_stages
 from registry.training.weight_average import WeightAverage
 from registry.training.work_dir import (
     default_work_dir,
-    digest_training_data,
     find_resume_checkpoint,
     lock_work_dir,
     remove_results,
-    resume_command,
     save_config,
 )
 

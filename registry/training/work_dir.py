@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -13,13 +13,10 @@ from torch import distributed as dist
 
 from registry.build import build_model
 from registry.config.files import config_name
-from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_folder
-from registry.io.provenance import digest_files
-from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 
@@ -78,23 +75,6 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
     return start
 
 
-def digest_training_data(
-    datasets: LazyDatasets, work_dir: Path, splits: Sequence[str] = ("train", "prior")
-) -> dict[str, str]:
-    """Return digests of the files of ``data.train`` and ``data.prior``, or of other splits."""
-    digests, results = {}, work_dir.absolute()
-    for name in splits:
-        dataset = datasets(name)
-        while hasattr(dataset, "frame_dataset"):
-            dataset = dataset.frame_dataset
-        files = getattr(dataset, "source_files", ())
-        # A folder of images may hold the run, whose panels are no input.
-        files = [f for f in files if f.suffix != ".png" or not f.absolute().is_relative_to(results)]
-        if files:
-            digests[f"data.{name}"] = digest_files(files)
-    return digests
-
-
 def remove_results(work_dir: Path, iteration: int | None = None) -> None:
     """Delete what describes a run's weights, before training goes on from an iteration."""
     for panel in work_dir.glob("panels/*.png"):
@@ -108,31 +88,6 @@ def remove_results(work_dir: Path, iteration: int | None = None) -> None:
         "keypoints.png",
     ):
         (work_dir / name).unlink(missing_ok=True)
-
-
-def resume_command(
-    config: str | Path,
-    work_dir: str | Path,
-    *flags: str,
-    options: Sequence[str] = (),
-    program: str = shell.PROGRAM,
-) -> str:
-    """Return the command that resumes a run, quoted for the shell.
-
-    Args:
-        config: as it was given.
-        work_dir: of the run.
-        flags: other flags of the command that started it, such as ``--amp``.
-        options: its ``--cfg-options``.
-        program: how the command begins.
-
-    Example:
-        >>> resume_command("mice.py", "runs/1", options=["image_size=32"])
-        'keypoint-zoo train mice.py --work-dir runs/1 --resume --cfg-options image_size=32'
-    """
-    command = [*program.split(), "train", str(config), "--work-dir", str(work_dir), *flags]
-    command.append("--resume")
-    return shell.join([*command, "--cfg-options", *options] if options else command)
 
 
 def save_config(cfg: Mapping[str, Any], work_dir: Path) -> None:

@@ -28,12 +28,12 @@ from components.datasets.simple_h36m import JOINT_NAMES, MASK_DIR, SimpleH36M
 from registry.build import build_model
 from registry.config.sections import parse_section
 from registry.contract import Batch, Encoding
+from registry.data.digests import digest_training_data
 from registry.data.feature_cache import FeatureCache
 from registry.data.loader import LazyDatasets, SeededDataset
 from registry.evaluation.evaluator import evaluate
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
-from registry.training.work_dir import digest_training_data
 from registry.type_aliases import Array
 from zoo.benchmark.processes import Checkout
 from zoo.training.scoring_memory import estimate_growth, peak_memory

@@ -90,9 +90,9 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from registry.runtime.distributed import init_distributed
-    from registry.runtime.shell import program_for
+    from registry.runtime.shell import program_for, resume_command
     from registry.training.runner import Interrupted, train_and_evaluate
-    from registry.training.work_dir import default_work_dir, resume_command
+    from registry.training.work_dir import default_work_dir
     from zoo.models.installed import install_hint
     from zoo.training.initial_weights import initial_weights
     from zoo.training.installed_start import with_installed_start

@@ -9,9 +9,9 @@ from typing import Any
 
 from registry._compat.configs import translate_tree
 from registry.config.sections import parse_section
+from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
-from registry.training.work_dir import digest_training_data
 from zoo.models.metadata import inference_config
 from zoo.moved_projects import PATH_KEYS, SPLITS
 

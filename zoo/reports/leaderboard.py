@@ -14,11 +14,11 @@ from components.visualization.images import write_png
 from registry.config.files import find_config
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
+from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io.folders import LeftOut, claim_folder, replace_outputs
 from registry.runtime.progress import write_line
-from registry.training.work_dir import digest_training_data
 from zoo.errors import ZooError
 from zoo.evaluation.evaluate import score
 from zoo.formatting import to_json

@@ -20,6 +20,7 @@ from registry.config.loader import load_config
 from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
+from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError, RunError
 from registry.io import provenance
@@ -29,7 +30,6 @@ from registry.runtime.progress import write_line, write_status
 from registry.training.dry_run import dry_run
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
-from registry.training.work_dir import digest_training_data
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.models.runs import training_seconds
 from zoo.reports.html_pages import write_text
