@@ -15,7 +15,7 @@ from mmengine.hooks import Hook
 from registry.build import build
 from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
-from registry.config.sections import warn_of_ignored_keys
+from registry.config.sections import parse_section, warn_of_ignored_keys
 from registry.data import out_of_distribution
 from registry.data.digests import digest_training_data
 from registry.data.feature_cache import use_feature_cache
@@ -143,6 +143,7 @@ def _resolve(cfg: Any) -> Mapping[str, Any]:
     """Load a config; a resolved one is checked again, as a program may have added to it."""
     resolved = load_config(cfg)
     check_runner_keys(resolved)
+    parse_section(resolved, "train")  # refuses a recipe
     warn_of_ignored_keys(resolved)
     return resolved
 

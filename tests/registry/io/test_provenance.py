@@ -142,7 +142,7 @@ def test_the_run_of_an_init_config_is_refused_after_its_data_have_changed(projec
         train(second, "second")
     assert not Path("second/config.json").exists()
     shutil.rmtree("frames")  # the weights remain of use
-    check_inputs(second, Path("second"), resuming=False)
+    check_inputs(second | {"data": {}}, Path("second"), resuming=False)
 
 
 @pytest.mark.parametrize(
