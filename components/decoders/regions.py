@@ -22,6 +22,18 @@ if TYPE_CHECKING:
 SHIFT_SCALE = 0.05  # of its corrections to the motions, in an image that is 2 wide
 FLOW_GAIN = 16.0  # brings the motions that the network sees to about 1
 MIN_DENSITY = 0.005  # where the drawn landmarks add up to less, the mask fades to 0
+# The channels that the network sees besides the K drawn landmarks, in this order.
+INPUT_CHANNELS = {
+    "sum of the drawn landmarks": 1,
+    "source moved by its regions": 3,
+    "source moved by its body": 3,
+    "source": 3,
+    "colours of the regions": 3,
+    "source's mask under both motions, and unmoved": 3,
+    "difference between the motions": 2,
+    "length of the body's motion": 1,
+}
+OUTPUT_CHANNELS = {"shifts of both motions": 4, "mask, body's share, paint's share": 3, "paint": 3}
 
 
 @DECODERS.register_module("decoders/regions")
@@ -60,7 +72,9 @@ class Regions(nn.Module):
     ) -> None:
         super().__init__()
         self.out_channels = 4 if opacity else 3
-        self.net = LightUNet(inputs=num_landmarks + 19, width=width, outputs=10, levels=levels)
+        inputs = num_landmarks + sum(INPUT_CHANNELS.values())
+        outputs = sum(OUTPUT_CHANNELS.values())
+        self.net = LightUNet(inputs=inputs, width=width, outputs=outputs, levels=levels)
         with torch.no_grad():
             self.net.head.weight.mul_(0.1)
 
@@ -100,7 +114,8 @@ class Regions(nn.Module):
             (FLOW_GAIN * flows[:, 1].norm(dim=1, keepdim=True)).tanh(),
         )
         maps = self.net(torch.cat(inputs, dim=1).contiguous(memory_format=torch.channels_last))[0]
-        shifts, choice, paint = at_least_float32(maps).contiguous().split((4, 3, 3), dim=1)
+        maps = at_least_float32(maps).contiguous()
+        shifts, choice, paint = maps.split(list(OUTPUT_CHANNELS.values()), dim=1)
 
         shifts = SHIFT_SCALE * freedom(flows * density.detach()[:, None].clamp(max=1)) * shifts
         mode: Any = "bilinear" if self.training else "bicubic"  # which is sharper, but slower

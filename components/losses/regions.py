@@ -12,7 +12,7 @@ from torch.nn import functional as F
 from components.layers.warmup import Warmup
 from components.ops.grid import at_least_float32
 from components.ops.image.rescale import shrink
-from components.ops.regions import FOREGROUND_LOGIT, LOG_SHARES, SHADOW_LOGIT, grid_cells
+from components.ops.regions import FOREGROUND_LOGIT, LOG_SHARES, SHADOW_LOGIT, Cutout, grid_cells
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -80,7 +80,7 @@ class Regions(nn.Module):
             )
         cutouts = need(batch, "extra.cutouts", "transforms/cut_and_paste").detach()
         small = shrink(torch.cat(cutouts.unbind(dim=1)), logit.shape[-2:])
-        mask, is_placed, coordinates, shadow = small.split((1, 1, 2, 1), dim=1)
+        mask, is_placed, coordinates, shadow = Cutout.from_channels(small)
 
         weight = 1 + (MISS_WEIGHT - 1) * mask
         total = self.segmentation * F.binary_cross_entropy_with_logits(logit, mask, weight)
@@ -99,7 +99,8 @@ class Regions(nn.Module):
         total = total + self.compactness * spread
         if outputs.layers is None:
             return self._weight * total
-        error = cutouts[:, 1, :1] - at_least_float32(need(outputs.layers, "mask"))
+        target = Cutout.from_channels(cutouts[:, 1])
+        error = target.mask - at_least_float32(need(outputs.layers, "mask"))
         total = total + self.cover * torch.maximum(error, -SPILL_WEIGHT * error).mean()
         return self._weight * total
 

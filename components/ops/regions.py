@@ -6,6 +6,7 @@ Legend: B batch, K landmarks, h w size of the maps.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
 import torch
 from torch import Tensor
@@ -18,6 +19,27 @@ FOREGROUND = "foreground"  # (B, 1, h, w), the probability that a pixel shows th
 FOREGROUND_LOGIT = "foreground_logit"  # the same, before faint responses are removed
 SHADOW_LOGIT = "shadow_logit"  # (B, 1, h, w), of the subject's shadow; optional
 LOG_SHARES = "log_shares"  # (B, K, h, w), log-probability of each region, given the subject
+
+
+class Cutout(NamedTuple):
+    """The five channels of ``batch.extra.cutouts``, which describe a pasted subject.
+
+    Attributes:
+        mask: (B, 1, H, W), 1 on the subject.
+        whole_mask: the same if the whole subject is known, and else 0.
+        coordinates: (B, 2, H, W), the x and y of :func:`silhouette_coordinates`.
+        shadow: (B, 1, H, W), 1 on the added shadow.
+    """
+
+    mask: Tensor
+    whole_mask: Tensor
+    coordinates: Tensor
+    shadow: Tensor
+
+    @classmethod
+    def from_channels(cls, channels: Tensor) -> Cutout:
+        """Return the parts of a tensor (B, 5, H, W), which ``torch.cat`` joins again."""
+        return cls(*channels.split((1, 1, 2, 1), dim=1))
 
 
 def find_shadow(extra: Mapping[str, Tensor]) -> Tensor:

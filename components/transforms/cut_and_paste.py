@@ -13,7 +13,7 @@ from components.ops.image.foreground_mask import subject_mask
 from components.ops.image.rescale import enlarge, shrink
 from components.ops.per_item_random import ItemRandom
 from components.ops.pixel_coordinates import from_pixel
-from components.ops.regions import silhouette_coordinates
+from components.ops.regions import Cutout, silhouette_coordinates
 from components.ops.warp import warp
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
@@ -41,9 +41,7 @@ class CutAndPaste:
 
     Shapes:
         Batch of ``datasets/backgrounds``, seeds (B,) -> Batch with ``extra.cutouts``
-        (B, 2, 5, H, W). For source and target, that holds the mask, the mask again if the whole
-        subject is known and else 0, the x and y of ``silhouette_coordinates``, and the mask of the
-        added shadow.
+        (B, 2, 5, H, W): a ``components.ops.regions.Cutout`` of the source and of the target
     Source: none
     """
 
@@ -88,7 +86,13 @@ class CutAndPaste:
         limit = MAX_BRIGHTNESS / (images.chunk(2)[0].mean(dim=(1, 2, 3), keepdim=True) + 1e-3)
         gain = torch.minimum(log_gain.exp(), limit)
         source, target = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
-        cutouts = torch.cat((mask, mask * is_whole[:, None, None, None], x, y, shadow), dim=1)
+        cutout = Cutout(
+            mask=mask,
+            whole_mask=mask * is_whole[:, None, None, None],
+            coordinates=torch.cat((x, y), dim=1),
+            shadow=shadow,
+        )
+        cutouts = torch.cat(tuple(cutout), dim=1)
         extra = {**batch.extra, "cutouts": torch.stack(cutouts.chunk(2), dim=1)}
         batch = _move_labels(batch, grid.chunk(2)[1])
         return replace(
