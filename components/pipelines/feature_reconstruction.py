@@ -10,12 +10,20 @@ from torch import Tensor
 from components._compat.on_backbone import on_backbone
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.ops.image.rescale import resize
-from components.steps.connections import connect_feature_reconstruction
+from components.steps.connections import (
+    FEATURES,
+    connect_critic,
+    connect_detector,
+    connect_feature_decoder,
+    connect_rasterizer,
+)
 from components.steps.decode_features import SOURCE_FEATURES, decode_features, without_background
 from components.steps.fit_encoder import fit_to_images, fit_to_prior
 from components.steps.select_limbs import select_limbs
+from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import RunCache
+from registry.image_size import as_size
 from registry.protocols import Bottleneck, Decoder, Encoder, Prior, Rasterizer
 from registry.roles import PIPELINES
 
@@ -49,7 +57,6 @@ class FeatureReconstruction(BasePipeline):
 
     _encodes_source = False
     critic_parts = ("prior",)
-    connect_parts = staticmethod(connect_feature_reconstruction)
 
     def __init__(
         self,
@@ -107,6 +114,18 @@ class FeatureReconstruction(BasePipeline):
             **decode_features(self.decoder, drawn, encoding, source),
             **of_source,
         )
+
+    @staticmethod
+    def connect_parts(wiring: Wiring) -> None:
+        """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
+        encoding, landmarks = connect_detector(wiring, FEATURES)
+        map_size = as_size(need(encoding, "features").shape[-2:])
+        wiring.draft.set(wiring.key("rasterizer.map_size"), map_size)
+        drawn, _ = connect_rasterizer(wiring, landmarks)
+        connect_feature_decoder(wiring, "decoder", drawn, encoding)
+        if wiring.argument("prior_rasterizer"):
+            skeleton = wiring.run("prior_rasterizer", landmarks)
+            connect_critic(wiring, "prior.critic", skeleton, "prior_rasterizer")
 
     def _detect(self, images: Tensor) -> Outputs:
         encoding = as_encoding(self.encoder(images))

@@ -18,9 +18,9 @@ from components.ops.image.rescale import enlarge
 from components.ops.image.revealed import reveal_background
 from components.ops.landmark_states import constant_velocity, from_states, to_states
 from components.ops.regions import find_silhouette
-from components.steps.connections import connect_forecast
 from components.steps.parameter_groups import with_other_parameters
 from components.steps.rendering import RenderingMixin, as_renders, find_poses
+from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
 from registry.errors import ConfigError
@@ -67,7 +67,6 @@ class Forecast(RenderingMixin, BasePipeline):
     """
 
     frozen_parts = ("image_pipeline",)
-    connect_parts = staticmethod(connect_forecast)
     task = "forecasting"
     fills = frozenset({"states", "true_states"})
     infers = frozenset({"states", "true_states", "frames"})
@@ -118,6 +117,15 @@ class Forecast(RenderingMixin, BasePipeline):
         predicted = predictor(states[:, : self.train_context], self.steps)
         divergence = self.predictor.divergence
         return Outputs(states=predicted, true_states=states[:, 1:], divergence=divergence)
+
+    @staticmethod
+    def connect_parts(wiring: Wiring) -> None:
+        """Size the predictor, whose states hold what the image pipeline's landmarks have."""
+        offered = Wiring(wiring.draft, wiring.key("image_pipeline")).connect().fields
+        wiring.size("predictor")
+        field = "affine" if wiring.argument("predictor.state") == "affine" else "cov"
+        if "landmarks" in offered and f"landmarks.{field}" not in offered:
+            wiring.draft.set(wiring.key("predictor.state"), "points")
 
     def training_states(self, batch: Batch) -> Tensor:
         """Return the true states (B, train_context + steps, K, S) of a training batch."""

@@ -14,10 +14,17 @@ from components._compat.rendering import compositor_layers
 from components.base_pipeline import RenderingPipeline, read_landmarks
 from components.ops.image.rescale import resize, shrink
 from components.steps.conform import check_colour_channels, conform_drawing
-from components.steps.connections import connect_motion_transfer
+from components.steps.connections import (
+    connect_compositor,
+    connect_critic,
+    connect_decoder,
+    connect_detector,
+    connect_rasterizer,
+)
 from components.steps.gan_single_backward import critic_scores
 from components.steps.parameter_groups import with_other_parameters
 from components.steps.relative_motion import expand_batch, feature_pairs
+from registry.composition.wiring import Wiring
 from registry.contract import (
     Batch,
     Landmarks,
@@ -77,7 +84,6 @@ class MotionTransfer(RenderingPipeline):
     Source: fomm fig 2; monkeynet fig 2; lee fig 1
     """
 
-    connect_parts = staticmethod(connect_motion_transfer)
     task = "motion-transfer"
 
     # for pickles of earlier releases
@@ -182,11 +188,32 @@ class MotionTransfer(RenderingPipeline):
             **outputs,
         )
 
+    @staticmethod
+    def connect_parts(wiring: Wiring) -> None:
+        """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
+        image = wiring.image
+        _, landmarks = connect_detector(wiring)
+        wiring.wanted.update(wiring.reads("decoder"))
+        motion = wiring.run("motion", wiring.image, landmarks, landmarks)
+        wiring.offer("motion", motion, "motion")
+        wiring.image = image
+        foreground = connect_decoder(wiring, image, motion)
+        condition = None
+        if wiring.argument("rasterizer"):
+            drawn, blank = connect_rasterizer(wiring, landmarks)
+            connect_compositor(wiring, foreground, drawn, blank)
+            condition = resize(drawn, image.shape[-2:])
+        connect_critic(wiring, "image_critic", image, "decoder", condition)
+
     def _reduce(self, image: Tensor) -> Tensor:
         return image if self.working_size is None else shrink(image, self.working_size)
 
+    def find_landmarks(self, images: Tensor) -> Landmarks:
+        """Return the landmarks (B, K, 2) of images (B, 3, H, W), found at the ``working_size``."""
+        return read_landmarks(self.bottleneck, self.encoder(self._reduce(images)))
+
     def _landmarks(self, image: Tensor) -> Landmarks:
-        return read_landmarks(self.bottleneck, self.encoder(self._reduce(image)))
+        return MotionTransfer.find_landmarks(self, image)
 
     def _render(
         self,

@@ -13,7 +13,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components._compat.decoder_sizes import select_inputs
+from components._compat.decoder_sizes import may_have_own_strides, select_inputs
 from components._compat.on_backbone import on_backbone
 from components._compat.rendering import compositor_layers
 from components.base_pipeline import RenderingPipeline, read_landmarks
@@ -28,12 +28,23 @@ from components.steps.conform import (
     conform_drawing,
     reads_source_pose,
 )
-from components.steps.connections import connect_reconstruction
+from components.steps.connections import (
+    FEATURES,
+    check_draws_pose_image,
+    check_reads_pose_image,
+    connect_compositor,
+    connect_critic,
+    connect_decoder_to_any,
+    connect_detector,
+    connect_feature_decoder,
+    connect_rasterizer,
+)
 from components.steps.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
 from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.relative_motion import expand_batch, has_symmetric_pairs, swap_halves
 from components.steps.rendering import landmark_driver
 from registry._compat.pickles import fills_old_pickles
+from registry.composition.wiring import Wiring
 from registry.contract import (
     Appearance,
     Batch,
@@ -108,8 +119,6 @@ class Reconstruction(RenderingPipeline):
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
     """
-
-    connect_parts = staticmethod(connect_reconstruction)
 
     # for pickles of earlier releases
     cuts_foreground = False
@@ -267,6 +276,45 @@ class Reconstruction(RenderingPipeline):
                 maps, batch.poses, appearance, driving, source, source_pose
             )
         return Outputs(**outputs)
+
+    @staticmethod
+    def connect_parts(wiring: Wiring) -> None:
+        """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
+        image = wiring.image
+        check_reads_pose_image(wiring)
+        needs: Sequence[str] = ()
+        if "encoding.features" in wiring.reads("appearance_encoder"):
+            needs = () if wiring.argument("appearance_encoder.features") == 0 else FEATURES[:1]
+        if wiring.argument("feature_decoder") or wiring.argument("compositor.hole") == "foreground":
+            needs = FEATURES
+        encoding, landmarks = connect_detector(wiring, needs)
+        drawn, blank = connect_rasterizer(wiring, landmarks)
+        pose = Pose(encoding=encoding, landmarks=landmarks, drawn=drawn)
+        if wiring.argument("prior") or wiring.argument("isolate_bottleneck"):
+            check_draws_pose_image(wiring, need(encoding, "maps"), drawn, blank)
+
+        appearance = None
+        if appearance_encoder := wiring.get_class("appearance_encoder"):
+            own_pose = replace(pose, drawn=conform_drawing(appearance_encoder, drawn, image, blank))
+            inputs = (image, own_pose) if appearance_encoder.needs_pose else (image,)
+            found = as_encoding(wiring.run("appearance_encoder", *inputs))
+            appearance = as_appearance(found, drawn)
+        decoder = wiring.get_class("decoder")
+        conformed = conform_appearance(decoder, appearance, drawn, pose, image, blank)
+        wiring.offer("appearance", conformed, "appearance_encoder")
+        wiring.offer("drawn", drawn, "rasterizer")
+        choices = [(conform_drawing(decoder, drawn, image, blank), conformed)]
+        if may_have_own_strides(decoder):
+            choices.append((drawn, appearance))
+        foreground = connect_decoder_to_any(wiring, choices)
+        connect_compositor(wiring, foreground, drawn, blank)
+        if wiring.argument("feature_decoder"):
+            connect_feature_decoder(wiring, "feature_decoder", drawn, encoding)
+
+        connect_critic(wiring, "prior.critic", drawn, "rasterizer")
+        connect_critic(wiring, "image_critic", image, "decoder")
+        connect_critic(wiring, "prior_image_critic", image, "decoder", image)
+        connect_critic(wiring, "scene_critic", drawn, "rasterizer", drawn)
 
     def _prior_outputs(
         self,

@@ -1,4 +1,4 @@
-"""The ``connect_parts`` of the built-in pipelines: what each part is offered, in order."""
+"""The steps that the ``connect_parts`` of several pipelines share."""
 
 from __future__ import annotations
 
@@ -7,9 +7,8 @@ from dataclasses import replace
 
 from torch import Tensor
 
-from components._compat.decoder_sizes import may_have_own_strides
 from components.ops.image.rescale import resize, shrink
-from components.steps.conform import conform_appearance, conform_drawing
+from components.steps.conform import conform_drawing
 from components.steps.connect_encoder import connect_encoder
 from registry.composition.misfit import MisfitError
 from registry.composition.wiring import Wiring
@@ -17,12 +16,8 @@ from registry.contract import (
     Appearance,
     Encoding,
     Landmarks,
-    Pose,
-    as_appearance,
-    as_encoding,
     need,
 )
-from registry.image_size import as_size
 from registry.ports import get_ports
 from registry.typecheck import is_shipped
 
@@ -50,90 +45,15 @@ def connect_detector(wiring: Wiring, needs: Sequence[str] = ()) -> tuple[Encodin
     return encoding, landmarks
 
 
-def connect_reconstruction(wiring: Wiring) -> None:
-    """Connect the parts of ``pipelines/reconstruction``."""
-    image = wiring.image
-    _check_reads_pose_image(wiring)
-    needs: Sequence[str] = ()
-    if "encoding.features" in wiring.reads("appearance_encoder"):
-        needs = () if wiring.argument("appearance_encoder.features") == 0 else FEATURES[:1]
-    if wiring.argument("feature_decoder") or wiring.argument("compositor.hole") == "foreground":
-        needs = FEATURES
-    encoding, landmarks = connect_detector(wiring, needs)
-    drawn, blank = _connect_rasterizer(wiring, landmarks)
-    pose = Pose(encoding=encoding, landmarks=landmarks, drawn=drawn)
-    if wiring.argument("prior") or wiring.argument("isolate_bottleneck"):
-        _check_draws_pose_image(wiring, need(encoding, "maps"), drawn, blank)
-
-    appearance = None
-    if appearance_encoder := wiring.get_class("appearance_encoder"):
-        own_pose = replace(pose, drawn=conform_drawing(appearance_encoder, drawn, image, blank))
-        inputs = (image, own_pose) if appearance_encoder.needs_pose else (image,)
-        found = as_encoding(wiring.run("appearance_encoder", *inputs))
-        appearance = as_appearance(found, drawn)
-    decoder = wiring.get_class("decoder")
-    conformed = conform_appearance(decoder, appearance, drawn, pose, image, blank)
-    wiring.offer("appearance", conformed, "appearance_encoder")
-    wiring.offer("drawn", drawn, "rasterizer")
-    choices = [(conform_drawing(decoder, drawn, image, blank), conformed)]
-    if may_have_own_strides(decoder):
-        choices.append((drawn, appearance))
-    foreground = _connect_decoder_to_any(wiring, choices)
-    _connect_compositor(wiring, foreground, drawn, blank)
-    if wiring.argument("feature_decoder"):
-        _connect_feature_decoder(wiring, "feature_decoder", drawn, encoding)
-
-    _connect_critic(wiring, "prior.critic", drawn, "rasterizer")
-    _connect_critic(wiring, "image_critic", image, "decoder")
-    _connect_critic(wiring, "prior_image_critic", image, "decoder", image)
-    _connect_critic(wiring, "scene_critic", drawn, "rasterizer", drawn)
-
-
-def connect_motion_transfer(wiring: Wiring) -> None:
-    """Connect the parts of ``pipelines/motion_transfer``."""
-    image = wiring.image
-    _, landmarks = connect_detector(wiring)
-    wiring.wanted.update(wiring.reads("decoder"))
-    motion = wiring.run("motion", wiring.image, landmarks, landmarks)
-    wiring.offer("motion", motion, "motion")
-    wiring.image = image
-    foreground = _connect_decoder(wiring, image, motion)
-    condition = None
-    if wiring.argument("rasterizer"):
-        drawn, blank = _connect_rasterizer(wiring, landmarks)
-        _connect_compositor(wiring, foreground, drawn, blank)
-        condition = resize(drawn, image.shape[-2:])
-    _connect_critic(wiring, "image_critic", image, "decoder", condition)
-
-
-def connect_feature_reconstruction(wiring: Wiring) -> None:
-    """Connect the parts of ``pipelines/feature_reconstruction``."""
-    encoding, landmarks = connect_detector(wiring, FEATURES)
-    map_size = as_size(need(encoding, "features").shape[-2:])
-    wiring.draft.set(wiring.key("rasterizer.map_size"), map_size)
-    drawn, _ = _connect_rasterizer(wiring, landmarks)
-    _connect_feature_decoder(wiring, "decoder", drawn, encoding)
-    if wiring.argument("prior_rasterizer"):
-        skeleton = wiring.run("prior_rasterizer", landmarks)
-        _connect_critic(wiring, "prior.critic", skeleton, "prior_rasterizer")
-
-
-def connect_forecast(wiring: Wiring) -> None:
-    """Connect the parts of ``pipelines/forecast``; its states hold what the landmarks have."""
-    offered = Wiring(wiring.draft, wiring.key("image_pipeline")).connect().fields
-    wiring.size("predictor")
-    field = "affine" if wiring.argument("predictor.state") == "affine" else "cov"
-    if "landmarks" in offered and f"landmarks.{field}" not in offered:
-        wiring.draft.set(wiring.key("predictor.state"), "points")
-
-
-def _connect_rasterizer(wiring: Wiring, landmarks: Landmarks) -> tuple[Tensor, float]:
+def connect_rasterizer(wiring: Wiring, landmarks: Landmarks) -> tuple[Tensor, float]:
+    """Connect ``rasterizer``; return its drawing (1, C, h, w) and the value of an empty pixel."""
     drawn = wiring.run("rasterizer", landmarks)
     wiring.offer("drawn", drawn, "rasterizer")
     return drawn, wiring.draft.build(wiring.key("rasterizer")).blank
 
 
-def _connect_decoder(wiring: Wiring, *inputs: object) -> Tensor:
+def connect_decoder(wiring: Wiring, *inputs: object) -> Tensor:
+    """Connect ``decoder``, with the channels that the compositor takes; return its image."""
     compositor = wiring.get_class("compositor")
     channels = wiring.argument("compositor.in_channels") or getattr(compositor, "in_channels", RGB)
     foreground: Tensor = wiring.run("decoder", *inputs, out_channels=channels)
@@ -145,25 +65,27 @@ def _connect_decoder(wiring: Wiring, *inputs: object) -> Tensor:
     return foreground
 
 
-def _connect_decoder_to_any(wiring: Wiring, choices: Sequence[Sequence[object]]) -> Tensor:
+def connect_decoder_to_any(wiring: Wiring, choices: Sequence[Sequence[object]]) -> Tensor:
     """Connect the decoder to the first inputs that fit; otherwise raise the first misfit."""
     misfits = []
     for inputs in choices:
         try:
-            return _connect_decoder(wiring, *inputs)
+            return connect_decoder(wiring, *inputs)
         except MisfitError as misfit:
             misfits.append(misfit)
     raise misfits[0]
 
 
-def _connect_compositor(wiring: Wiring, foreground: Tensor, drawn: Tensor, blank: float) -> None:
+def connect_compositor(wiring: Wiring, foreground: Tensor, drawn: Tensor, blank: float) -> None:
+    """Connect ``compositor``, if there is one."""
     if compositor := wiring.get_class("compositor"):
         drawn = conform_drawing(compositor, drawn, wiring.image, blank)
         _, layers = wiring.run("compositor", foreground, drawn, wiring.image, drawn)
         wiring.offer("layers", layers, "compositor")
 
 
-def _connect_feature_decoder(wiring: Wiring, slot: str, drawn: Tensor, encoding: Encoding) -> None:
+def connect_feature_decoder(wiring: Wiring, slot: str, drawn: Tensor, encoding: Encoding) -> None:
+    """Connect the decoder in a slot, which rebuilds the encoder's features from a drawing."""
     features = need(encoding, "features")
     appearance = Appearance(image=features.mean(dim=(2, 3), keepdim=True))
     wiring.offer("appearance", appearance, "encoder")
@@ -173,9 +95,10 @@ def _connect_feature_decoder(wiring: Wiring, slot: str, drawn: Tensor, encoding:
     wiring.run(slot, resize(drawn, features.shape[-2:]), appearance)
 
 
-def _connect_critic(
+def connect_critic(
     wiring: Wiring, slot: str, sample: Tensor, giver: str, condition: Tensor | None = None
 ) -> None:
+    """Connect the critic in a slot, if there is one; its sample comes from the slot ``giver``."""
     if wiring.get_class(slot):
         wiring.offer("condition", condition)
         wiring.offer("sample", sample, giver)
@@ -186,7 +109,7 @@ def _connect_critic(
         wiring.run(slot, sample, *(() if condition is None else (condition,)))
 
 
-def _check_reads_pose_image(wiring: Wiring) -> None:
+def check_reads_pose_image(wiring: Wiring) -> None:
     """Check that the bottleneck reads the one image that a prior compares with its drawings."""
     port = wiring.reads("bottleneck").get("maps")
     if port is None or port.channels == 1 or not wiring.argument("prior"):
@@ -198,7 +121,7 @@ def _check_reads_pose_image(wiring: Wiring) -> None:
         raise wiring.misfit("bottleneck", "prior", reason)
 
 
-def _check_draws_pose_image(wiring: Wiring, maps: Tensor, drawn: Tensor, blank: float) -> None:
+def check_draws_pose_image(wiring: Wiring, maps: Tensor, drawn: Tensor, blank: float) -> None:
     """Check that a drawing can stand for the encoder's maps, as it does for the prior's poses."""
     if drawn.shape != maps.shape:
         reason = (
