@@ -12,7 +12,8 @@ from torch import Tensor, nn
 from components._compat.rendering import drawing_method
 from components.layers.condition import find_condition
 from components.ops.backend.tracing import is_exporting
-from components.steps.connections import connect_detector
+from components.steps.connect_critics import connect_critics
+from components.steps.connections import FEATURES, connect_detector, connect_rasterizer
 from components.steps.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.rendering import RenderingMixin, as_renders
@@ -57,7 +58,8 @@ class BasePipeline(nn.Module):
 
     ``forward`` maps a ``Batch`` to the ``Outputs`` that the losses read. Landmarks are found by the
     parts ``encoder`` and ``bottleneck``, unless you override :meth:`find_landmarks`. Scores,
-    panels, parameter groups, packages and the export follow from these two methods.
+    panels, parameter groups, packages and the export follow from these two methods. With neither,
+    ``predict`` finds no landmarks, as befits a generator.
 
     Attributes:
         fills, infers: the fields of Outputs that ``forward`` and ``infer`` fill. Unless you set
@@ -91,7 +93,12 @@ class BasePipeline(nn.Module):
     def _connect_parts(wiring: Wiring) -> None:
         is_plain = wiring.draft.get_class(wiring.path).find_landmarks is BasePipeline.find_landmarks
         if is_plain and wiring.get_class("encoder") and wiring.get_class("bottleneck"):
-            connect_detector(wiring)
+            own_ports = wiring.reads("")
+            needs = [name for name in FEATURES if f"encoding.{name}" in own_ports]
+            _, landmarks = connect_detector(wiring, needs)
+            if "drawn" in own_ports and wiring.get_class("rasterizer"):
+                connect_rasterizer(wiring, landmarks)
+        connect_critics(wiring)
 
     connect_parts: Any = _connect_parts
 
@@ -113,6 +120,10 @@ class BasePipeline(nn.Module):
 
     def _landmarks(self, images: Tensor) -> Landmarks:
         # Built-in pipelines override this one: their subclasses may use the public name otherwise.
+        has_parts = hasattr(self, "encoder") and hasattr(self, "bottleneck")
+        is_default = getattr(self.find_landmarks, "__func__", None) is BasePipeline.find_landmarks
+        if is_default and not has_parts:  # a generator, or a predictor of pixels
+            return Landmarks(xy=images.new_zeros(len(images), 0, 2))
         return self.find_landmarks(images)
 
     def _with_source_landmarks(self, outputs: Outputs, batch: Batch) -> Outputs:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
-from components.layers.pretrained.backbone import load_backbone
+from components.layers.pretrained.backbone import fixed_input_size, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from registry.contract import Encoding
-from registry.image_size import ImageSize
-from registry.ports import Port, Ports
+from registry.image_size import ImageSize, as_size
+from registry.ports import Port, Ports, Sizes
 from registry.roles import ENCODERS
 
 
@@ -62,6 +64,12 @@ class TimmFeatures(BackboneEncoder):
         self.levels = nn.ModuleList(Conv2d(c, width, 1) for c in channels)
         head = conv_norm_relu(width, width, norm="instance")
         self.head = nn.Sequential(*head, Conv2d(width, num_landmarks, 1))
+
+    @staticmethod
+    def derive_arguments(sizes: Sizes) -> dict[str, Any]:
+        """Give a transformer the size of the images."""
+        takes_one_size = fixed_input_size(sizes.arguments["name"]) is not None
+        return {"image_size": as_size(sizes.image_size)} if takes_one_size else {}
 
     def forward(self, image: Tensor) -> Encoding:
         size = (image.shape[-2] // 2, image.shape[-1] // 2)

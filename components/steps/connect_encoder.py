@@ -15,6 +15,8 @@ from registry.contract import Encoding, as_encoding, need
 from registry.ports import HEATMAPS, Port, get_ports
 
 HEAD = "encoders/head"
+ANCHORED = "encoders/anchored"
+INNER = "encoder.encoder"  # the slot of the encoder that a head or anchors are put on
 PRETRAINED_HEAD = "encoders/feature_head"
 MIN_MAP_SIDE = 8  # of heatmaps; smaller ones cannot place a landmark
 HEAD_MAP_SIDE = 32  # a head makes its heatmaps at least so large
@@ -37,6 +39,9 @@ def connect_encoder(wiring: Wiring, needs: Sequence[str]) -> Encoding:
     encoding = _encode(wiring)
     if draft.written is None or wiring.argument("backbone"):
         return encoding
+    if _anchors_features(wiring, encoding):
+        _wrap(wiring, _describe_head(wiring, encoding, port, accepted, INNER), INNER)
+        return _encode(wiring)
     if _is_frozen_backbone(wiring) and port.layout == "map" and port.blank is None:
         _wrap(wiring, {"type": PRETRAINED_HEAD, "num_landmarks": draft.num_landmarks})
         features = min(wiring.argument("encoder.features"), count_channels(encoding.maps))
@@ -50,9 +55,9 @@ def connect_encoder(wiring: Wiring, needs: Sequence[str]) -> Encoding:
 
 def _resize_head(wiring: Wiring, port: Port, accepted: Sequence[int]) -> Encoding:
     """Work out the sizes of a head that the config has already."""
-    if wiring.get_class("encoder.encoder"):
-        given = as_encoding(wiring.run("encoder.encoder", wiring.image))
-        for name, value in _describe_head(wiring, given, port, accepted, "encoder.encoder").items():
+    if wiring.get_class(INNER):
+        given = as_encoding(wiring.run(INNER, wiring.image))
+        for name, value in _describe_head(wiring, given, port, accepted, INNER).items():
             wiring.draft.set(wiring.key(f"encoder.{name}"), value)
     return _encode(wiring)
 
@@ -87,6 +92,14 @@ def _encode(wiring: Wiring) -> Encoding:
 def _is_frozen_backbone(wiring: Wiring) -> bool:
     is_pretrained = wiring.argument("encoder.weights") not in (None, "random")
     return is_pretrained and bool(wiring.argument("encoder.frozen")) and not _has_heatmaps(wiring)
+
+
+def _anchors_features(wiring: Wiring, encoding: Encoding) -> bool:
+    """Return whether ``encoders/anchored`` gets a backbone's channels in place of heatmaps."""
+    if wiring.argument("encoder.type") != ANCHORED or _has_heatmaps(wiring, INNER):
+        return False
+    is_new = wiring.draft.is_new(wiring.key(INNER))
+    return is_new and count_channels(encoding.maps) != wiring.argument("encoder.num_landmarks")
 
 
 def _has_heatmaps(wiring: Wiring, slot: str = "encoder") -> bool:
@@ -132,13 +145,13 @@ def _describe_head(
     return node
 
 
-def _wrap(wiring: Wiring, head: dict[str, Any]) -> None:
-    """Put the encoder into a head."""
+def _wrap(wiring: Wiring, head: dict[str, Any], slot: str = "encoder") -> None:
+    """Put the encoder in a slot into a head."""
     draft = wiring.draft
-    key = wiring.key("encoder")
-    pipeline = get_node(draft.cfg, wiring.path)
-    inner = pipeline["encoder"]
-    pipeline["encoder"] = {**head, "encoder": inner}
+    key = wiring.key(slot)
+    owner = get_node(draft.cfg, key.removesuffix(".encoder"))
+    inner = owner["encoder"]
+    owner["encoder"] = {**head, "encoder": inner}
 
     def moved(text: str) -> str:
         return text.replace(key, f"{key}.encoder", 1) if text.startswith(key) else text

@@ -45,6 +45,7 @@ class Wiring:
         """Let the pipeline connect its parts, if it says how; return this object."""
         if connect_parts := get_connector(self.draft.get_class(self.path)):
             connect_parts(self)
+            self.size("")
         self.draft.fill_sizes(self.path)
         return self
 
@@ -59,8 +60,9 @@ class Wiring:
         return self.draft.get_arguments(path).get(name) if has_part else None
 
     def get_class(self, slot: str) -> Any:
-        """Return the class in a slot; None if the slot is empty."""
-        return self.draft.get_class(self.key(slot)) if is_component(self.argument(slot)) else None
+        """Return the class in a slot, or the pipeline's for an empty name; None if it has none."""
+        is_filled = not slot or is_component(self.argument(slot))
+        return self.draft.get_class(self.key(slot)) if is_filled else None
 
     def reads(self, slot: str) -> dict[str, Port]:
         """Return the ports that the part in a slot reads."""
@@ -100,7 +102,10 @@ class Wiring:
             raise self.misfit(slot, "", reason, is_stated=False) from error
 
     def size(self, slot: str, out_channels: int | None = None) -> None:
-        """Work out the arguments of the part in a slot, from its ports and its own rules."""
+        """Work out the arguments of the part in a slot, from its ports and its own rules.
+
+        An empty name stands for the pipeline, which is thus sized after ``connect_parts``.
+        """
         path = self.key(slot)
         self.draft.fill_sizes(path)
         for name, port in self.reads(slot).items():
@@ -111,7 +116,7 @@ class Wiring:
         for port in get_ports(self.get_class(slot), "fills").values():
             if isinstance(port.channels, str) and out_channels:
                 self.draft.set(f"{path}.{port.channels}", out_channels)
-        for key in find_parts(get_node(self.draft.cfg, path), path):
+        for key in find_parts(get_node(self.draft.cfg, path), path) if slot else (path,):
             if derive := get_static_method(self.draft.get_class(key), "derive_arguments"):
                 for name, value in derive(self.sizes(key, out_channels)).items():
                     self.draft.set(f"{key}.{name}", value)
@@ -134,7 +139,7 @@ class Wiring:
             return port.channels(self.sizes(self.key(slot))) if self.draft.num_landmarks else ()
         count = port.channels
         if isinstance(count, str):
-            count = self.argument(f"{slot}.{count}")
+            count = self.draft.get_arguments(self.key(slot)).get(count)
         return (count,) if isinstance(count, int) else ()
 
     def misfit(self, slot: str, field: str, reason: str, **kind: bool) -> MisfitError:
@@ -152,7 +157,7 @@ class Wiring:
 
     def _is_turned_off(self, slot: str, port: Port) -> bool:
         """Return whether the config says that a part takes no channels of a field."""
-        return bool(get_node(self.draft.cfg, self.key(f"{slot}.{port.channels}")) == 0)
+        return bool(get_node(self.draft.cfg, f"{self.key(slot)}.{port.channels}") == 0)
 
     def _check(self, slot: str, port: Port) -> None:
         value = self.fields.get(port)
