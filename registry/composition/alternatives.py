@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from registry.build import find_role
 from registry.composition.completion import connect, make_draft, run_model, without_trace
@@ -44,19 +45,17 @@ class Alternative:
 
 
 def try_alternatives(
-    cfg: Mapping[str, Any], path: str, image_size: ImageSize, built: dict[str, Any] | None = None
+    cfg: Mapping[str, Any], path: str, image_size: ImageSize
 ) -> Iterator[Alternative]:
-    """Try every other part of a role in the filled slot with this key; nothing is downloaded.
-
-    ``built`` keeps the config's other parts for a further search; see :class:`Draft`.
-    """
+    """Try every other part of a role in the filled slot with this key; nothing is downloaded."""
     current = get_node(cfg, path)["type"]
     parent, _, slot = path.rpartition(".")
-    built = {} if built is None else built
+    built: dict[str, Any] = {}
+    shared = {"built": built, "outputs": WeakKeyDictionary()}  # so that each neighbour runs once
     for name in find_role(current, path).names():
         if name == current:
             continue
-        draft = make_draft(cfg, image_size, written=frozenset(), new={path}, built=built)
+        draft = make_draft(cfg, image_size, written=frozenset(), new={path}, **shared)
         get_node(draft.cfg, parent)[slot] = {"type": name}
         needs: tuple[str, ...] = ()
         problem = ""
@@ -111,18 +110,17 @@ def with_suggestions(
     The config's ``notes`` tell which part a slot had before, which alone would be no advice.
     """
     sentences = [str(error)]
-    built: dict[str, Any] = {}
     for path in paths:
         if path.startswith("losses."):
             sentences.append(f"Without {path}, it may fit.")
         elif path != "model":
             write_status(f"{paths[0]} does not fit; trying other parts as {path} ...")
-            tried = try_alternatives(cfg, path, image_size, built)
+            tried = try_alternatives(cfg, path, image_size)
             replaced = get_replaced_part(notes, path)
             if names := _suggest(tried, replaced):
                 sentences.append(f"These fit as {path}: {', '.join(names)}.")
             elif replaced:
-                sentences.append(f"No other part can replace {replaced} here.")
+                sentences.append(f"No other part replaces {replaced} by its name alone.")
     sentences.append("`keypoint-zoo components --config CONFIG` lists all parts that fit.")
     return ConfigError(" ".join(sentences))
 
@@ -138,4 +136,4 @@ def _suggest(alternatives: Iterable[Alternative], replaced: str) -> list[str]:
             fitting.append(each.name)
         if len(fitting) == NUM_SUGGESTIONS:
             break
-    return incomplete[:NUM_SUGGESTIONS] if set(fitting) <= {replaced} else fitting
+    return [] if fitting == [replaced] else fitting or incomplete[:NUM_SUGGESTIONS]

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Set
+from collections.abc import Mapping, MutableMapping, Set
 from dataclasses import dataclass, field
 from inspect import Parameter
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from registry._compat.signatures import current_signature
 from registry.build import build_to_fill, get_slot, is_component, is_setting, resolve
@@ -31,6 +32,7 @@ class Draft:
         notes: a line for each change.
         model: the built pipeline whose parts to use; None builds each part anew.
         built: parts by their config, which drafts of one model can share.
+        outputs: what each built part has given, by the shapes of its inputs; shared likewise.
         is_reworked: the model did not run as it was written, so its parts were connected.
         failure: the error that has stopped the work; empty if there was none.
     """
@@ -44,6 +46,7 @@ class Draft:
     notes: list[str] = field(default_factory=list)
     model: Any = None
     built: dict[str, Any] = field(default_factory=dict)
+    outputs: MutableMapping[Any, dict[str, Any]] = field(default_factory=WeakKeyDictionary)
     is_reworked: bool = False
     failure: str = ""
 

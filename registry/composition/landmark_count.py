@@ -56,6 +56,11 @@ def find_omitted_counts(draft: Draft) -> list[str]:
 def describe_wrong_count(cfg: Mapping[str, Any], count: int) -> str:
     """Return a warning if a model that finds ``count`` landmarks was meant to have other K."""
     expected = count_landmarks(cfg)
+    if expected and not count and not is_shipped(resolve(cfg["model"]["type"], "model")):
+        return (
+            f"num_landmarks is {expected}, but the model finds no landmarks in images. Unless it "
+            "only generates, give it an encoder and a bottleneck, or a method find_landmarks."
+        )
     if not expected or count in (0, expected, *find_chosen_counts(cfg)):
         return ""
     return (

@@ -39,4 +39,6 @@ def _skip_convolution(func: Any, args: Any, kwargs: Any) -> Any:
         empty = func(images[:0], *others, **kwargs)  # an empty batch is checked like any other
     except RuntimeError:
         return func(*args, **kwargs)  # so that the error has the true shapes
-    return empty.new_empty((len(images), *empty.shape[1:])).uniform_()
+    shape = (len(images), *empty.shape[1:])
+    row = empty.new_empty(shape[-1]).uniform_()  # drawing every value would take much longer
+    return row.expand(shape).contiguous()

@@ -29,6 +29,7 @@ from mmengine.visualization import Visualizer
 from registry.config.sections import SECTION_NAMES
 from registry.io import checkpoint
 from registry.runtime.device import select_device
+from registry.training.dry_run import has_unused_parameters
 from registry.training.job import Job
 from registry.training.loop import TrainLoop
 from registry.training.step import build_optim_wrapper
@@ -115,6 +116,8 @@ def make_runner(
     cfg |= {"work_dir": str(job.work_dir), "model_wrapper_cfg": None if job.sharded else wrapper}
     if settings.sync_batch_norm and select_device().type == "cuda":
         cfg["sync_bn"] = "torch"  # wrap_model converts the layers if there are several processes
+    if world_size > 1 and not job.sharded and not cfg.get("find_unused_parameters"):
+        cfg["find_unused_parameters"] = has_unused_parameters(job.cfg, job.datasets)
 
     def loop(runner: Any, dataloader: Any) -> TrainLoop:
         # a closure: mmengine deep-copies the arguments in a loop's config, including the model

@@ -16,7 +16,9 @@ import numpy as np
 from components.data.figure_rendering.skeleton import read_skeleton
 from registry._compat.former_recipe import config_to_start
 from registry.build import build, resolve
+from registry.composition.failure_notes import get_failure
 from registry.config.loader import load_config
+from registry.config.swaps import get_notes
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
@@ -96,7 +98,7 @@ def rehearsal_config(
 
 def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
     """Return a rehearsal's config; without its metrics, if they need more than figures have."""
-    if "evaluate" not in cfg:
+    if "evaluate" not in cfg or get_failure(get_notes(cfg)):  # the run explains a misfit
         return cfg
     try:
         dry_run(config_to_start(cfg))
