@@ -118,11 +118,16 @@ class BasePipeline(nn.Module):
             )
         return read_landmarks(self.bottleneck, self.encoder(images))
 
+    @property
+    def _has_detector(self) -> bool:
+        cls = getattr(self, "pipeline_class", type(self))  # a loaded model wraps predict
+        names = ("find_landmarks", "_landmarks", "predict")
+        has_method = any(getattr(cls, name) is not getattr(BasePipeline, name) for name in names)
+        return has_method or (hasattr(self, "encoder") and hasattr(self, "bottleneck"))
+
     def _landmarks(self, images: Tensor) -> Landmarks:
         # Built-in pipelines override this one: their subclasses may use the public name otherwise.
-        has_parts = hasattr(self, "encoder") and hasattr(self, "bottleneck")
-        is_default = getattr(self.find_landmarks, "__func__", None) is BasePipeline.find_landmarks
-        if is_default and not has_parts:  # a generator, or a predictor of pixels
+        if not self._has_detector:  # a generator, or a predictor of pixels
             return Landmarks(xy=images.new_zeros(len(images), 0, 2))
         return self.find_landmarks(images)
 

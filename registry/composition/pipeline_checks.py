@@ -44,6 +44,18 @@ def refuse_lazy_layers(module: nn.Module) -> None:
             )
 
 
+def check_landmark_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
+    """Raise ConfigError if a metric reads the landmarks of a pipeline that cannot find any."""
+    if getattr(pipeline, "_has_detector", True):
+        return
+    for name, metric in metrics.items():
+        if "landmarks" in metric.reads:
+            raise ConfigError(
+                f"evaluate.metrics.{name} reads landmarks, but the model finds no landmarks in "
+                "images. Give it an encoder and a bottleneck, or a method find_landmarks."
+            )
+
+
 def describe_model(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> list[str]:
     """Return warnings about what a model does with images (B, 3, H, W) after its training."""
     notes: list[str] = []

@@ -9,7 +9,11 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from registry.build import build
-from registry.composition.pipeline_checks import describe_model, has_own_preparation
+from registry.composition.pipeline_checks import (
+    check_landmark_metrics,
+    describe_model,
+    has_own_preparation,
+)
 from registry.config.sections import Train, parse_section
 from registry.config.swaps import get_probe_size
 from registry.data.loader import LazyDatasets
@@ -38,6 +42,7 @@ def try_inference(
         ConfigError: one of them fails; the text names the stage, and the metric or method.
     """
     pipeline.eval()
+    check_landmark_metrics(pipeline, metrics)
     try:
         _try_stages(pipeline, cfg, datasets, metrics, draws)
     except ConfigError:
