@@ -39,6 +39,8 @@ from registry.runtime.process_state import use_fixed_random_numbers
 
 __all__ = ["BasePipeline", "RenderingPipeline", "critic_scores", "frozen_call", "read_landmarks"]
 
+STATE_FIELDS = ("states", "true_states")  # of Outputs; as long as its frames
+
 
 def read_landmarks(bottleneck: Any, encoding: Encoding | Tensor) -> Landmarks:
     """Return a bottleneck's landmarks for an encoder's output, with the ``extra`` of both.
@@ -51,6 +53,11 @@ def read_landmarks(bottleneck: Any, encoding: Encoding | Tensor) -> Landmarks:
     if not encoding.extra:
         return landmarks
     return replace(landmarks, extra={**encoding.extra, **landmarks.extra})
+
+
+def _last_steps(series: Tensor | None, steps: int) -> Any:
+    """Return the end (B, steps, ...) of a series (B, T, ...); None if it is shorter."""
+    return None if series is None or series.shape[1] < steps else series[:, -steps:]
 
 
 class BasePipeline(nn.Module):
@@ -123,7 +130,8 @@ class BasePipeline(nn.Module):
         cls = getattr(self, "pipeline_class", type(self))  # a loaded model wraps predict
         names = ("find_landmarks", "_landmarks", "predict")
         has_method = any(getattr(cls, name) is not getattr(BasePipeline, name) for name in names)
-        return has_method or (hasattr(self, "encoder") and hasattr(self, "bottleneck"))
+        has_parts = hasattr(self, "encoder") and hasattr(self, "bottleneck")
+        return has_method or has_parts or "find_landmarks" in vars(self)
 
     def _landmarks(self, images: Tensor) -> Landmarks:
         # Built-in pipelines override this one: their subclasses may use the public name otherwise.
@@ -192,7 +200,8 @@ class BasePipeline(nn.Module):
             outputs = self._try_forward(batch) or outputs
         # it has seen the whole clip, so neither its frames nor its samples are forecasts
         extra = {name: value for name, value in outputs.extra.items() if name != "samples"}
-        return replace(outputs, frames=forecast(*inputs), extra=extra)
+        series = {name: _last_steps(getattr(outputs, name), steps) for name in STATE_FIELDS}
+        return replace(outputs, frames=forecast(*inputs), extra=extra, **series)
 
     def _try_forward(self, batch: Batch) -> Outputs | None:
         """Return the outputs of ``forward``; None if it needs what only training has."""

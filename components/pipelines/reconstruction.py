@@ -298,7 +298,7 @@ class Reconstruction(RenderingPipeline):
             own_pose = replace(pose, drawn=conform_drawing(appearance_encoder, drawn, image, blank))
             inputs = (image, own_pose) if appearance_encoder.needs_pose else (image,)
             found = as_encoding(wiring.run("appearance_encoder", *inputs))
-            appearance = as_appearance(found, drawn)
+            appearance = as_appearance(found, drawn if appearance_encoder.needs_pose else None)
         decoder = wiring.get_class("decoder")
         conformed = conform_appearance(decoder, appearance, drawn, pose, image, blank)
         wiring.offer("appearance", conformed, "appearance_encoder")

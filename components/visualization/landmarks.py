@@ -23,7 +23,9 @@ def make_palette(count: int) -> np.ndarray:
     Shapes:
         (count, 3) uint8
     """
-    hue = np.arange(count) * 179 // max(count, 1)
+    if not count:  # OpenCV refuses an empty image
+        return np.zeros((0, 3), np.uint8)
+    hue = np.arange(count) * 179 // count
     hsv = np.stack((hue, np.full(count, 255), np.full(count, 255)), axis=-1).astype(np.uint8)
     return cv2.cvtColor(hsv[None], cv2.COLOR_HSV2RGB)[0]
 

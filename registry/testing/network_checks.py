@@ -288,7 +288,8 @@ def _check_gradients(
     sums = [(out * torch.randn(out.shape, generator=generator)).sum() for out in outputs]
     torch.autograd.backward(sums)
     input_grads = [tensor.grad for tensor in float_tensors(leaves) if tensor.grad is not None]
-    if input_grads or not hasattr(network, "image_pipeline"):  # a frozen pipeline passes none
+    # a pipeline may pass its images only to frozen parts, or generate its own
+    if input_grads or not hasattr(network, "parameter_groups"):
         require(any(bool(g.any()) for g in input_grads), f"{name}: no gradient reaches the inputs")
     for grad in input_grads:
         require(bool(grad.isfinite().all()), f"{name}: a gradient of the inputs is not finite")

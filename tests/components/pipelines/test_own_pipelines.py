@@ -79,7 +79,7 @@ class Grey(Plain):
     def forward(self, batch):
         clip = need(batch, "frames")
         xy = self.find_landmarks(clip[:, 0]).xy
-        states = xy[:, None].expand(-1, 2, -1, -1)
+        states = xy[:, None].expand(-1, clip.shape[1], -1, -1)
         return Outputs(frames=clip + 1e-3 * xy.mean(), states=states, true_states=states + 0.1)
 
     def forecast(self, frames, steps):
@@ -241,7 +241,7 @@ def test_the_landmarks_of_a_generator_cannot_be_scored(configure):
     cfg = configure(Generator, {}) | {"losses": PIXEL_LOSS}
     cfg["data"] |= dict(fit=PUPPETS, test=PUPPETS)
     cfg["evaluate"] = dict(metrics=dict(error=dict(type="metrics/regression")))
-    with pytest.raises(ConfigError, match="metrics.error .* finds no landmarks"):
+    with pytest.raises(ConfigError, match=r"metrics.error .* finds no landmarks"):
         dry_run(cfg)
 
 

@@ -94,10 +94,11 @@ def test_a_run_that_began_with_the_default_number_resumes_with_it(load, tmp_path
     del former["worked_out"]
     with pytest.warns(UserWarning, match="finds 16 landmarks"):
         train(former, tmp_path / "run")
-    job = train(load(OWN.format(IMM), {"train.iterations": 2}), tmp_path / "run", resume=True)
+    job = train(load(OWN.format(IMM), {"train.iterations": 2}), tmp_path / "run", resume="auto")
     assert (job.iteration, count(job.cfg)) == (2, 16)
+    other = load(OWN.format(IMM), {"num_landmarks": 4, "train.iterations": 3})
     with pytest.raises(ConfigError, match="trained with a different model"):
-        train(load(OWN.format(IMM), {"num_landmarks": 4}), tmp_path / "run", resume=True)
+        train(other, tmp_path / "run", resume="auto")
 
 
 def test_a_run_keeps_a_head_that_was_once_inserted_but_no_other_difference(load):
