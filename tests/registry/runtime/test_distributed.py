@@ -162,3 +162,23 @@ def test_a_frozen_backbone_is_sharded_whatever_the_feature_cache_holds(tmp_path)
     assert len(plain) == 3
     assert sharded == pytest.approx(plain, rel=1e-4)
     assert "parameters on 2 x cpu, " in (tmp_path / "sharded/log.txt").read_text()
+
+
+IDLE_CONFIG = """
+model = dict(
+    type="pipelines/reconstruction",
+    encoder=dict(type="encoders/light_unet", num_landmarks=2, width=2, levels=1),
+    bottleneck=dict(type="bottlenecks/gaussian"),
+    rasterizer=dict(type="rasterizers/gaussian"),
+    decoder=dict(type="decoders/conditional", width=2),
+)
+losses = dict(apart=dict(type="losses/separation"))
+data = dict(train=dict(type="datasets/puppets", clips=2, frames_per_clip=4, image_size=32))
+train = dict(iterations=3, batch_size=2, lr=1e-3, measure_images=False, panels_every=0)
+"""
+
+
+def test_two_ranks_train_a_model_whose_decoder_no_loss_reaches(tmp_path):
+    trainer(tmp_path, IDLE_CONFIG)("two", 3, 2, two_ranks=True)
+    assert checkpoint.load(tmp_path / "two/last.pth")["iteration"] == 3
+    assert "no gradient reaches decoder" in (tmp_path / "two/log.txt").read_text()
