@@ -155,7 +155,7 @@ class _Trial:
         fields = training_fields(self.datasets("train"), module.transforms, self.datasets("prior"))
         self.lacks_preparation = has_own_preparation(module.pipeline, self.datasets("train"))
         if self.lacks_preparation:  # it may add to the items
-            reads = (name for loss in module.losses.values() for name in loss.reads)
+            reads = (name for loss in module.losses.values() for name in getattr(loss, "reads", ()))
             fields |= {name.removeprefix("batch.") for name in reads if name.startswith("batch.")}
         check_losses(module.pipeline, dict(module.losses.items()), fields)
         self._check_pairs(module)

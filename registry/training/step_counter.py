@@ -29,7 +29,7 @@ class StepCounter(nn.Module):
         self.register_buffer("done", torch.tensor(0))
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        cls = type(self)
+        cls: type = type(self)
         is_built_in = is_shipped(cls)  # these count by themselves
         if not self.training or is_built_in or counts_elsewhere(cls, StepCounter):
             return super().__call__(*args, **kwargs)
