@@ -12,11 +12,13 @@ from components.layers.conv import Conv2d
 from components.layers.tensorflow_parity import TfUpsample2, init_truncated, tf_conv_norm_relu
 from components.ops.backend.memory_format import match_memory_format
 from registry.contract import Appearance, need
-from registry.ports import Port, Ports
+from registry.ports import Port, Ports, Sizes
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
     from registry.testing.example_inputs import Example
+
+PAPER_WHITE_LEVEL = 255.0
 
 
 @DECODERS.register_module("decoders/imm")
@@ -52,7 +54,7 @@ class Imm(ImageDecoder):
         num_landmarks: int,
         appearance_channels: int = 256,
         width: int = 32,
-        white_level: float = 255.0,
+        white_level: float = PAPER_WHITE_LEVEL,
         out_channels: int = 3,
     ) -> None:
         super().__init__(out_channels)
@@ -66,6 +68,12 @@ class Imm(ImageDecoder):
         self.white_level = white_level
         self.num_landmarks, self.appearance_channels = num_landmarks, appearance_channels
         init_truncated(self)
+
+    @staticmethod
+    def derive_arguments(sizes: Sizes) -> dict[str, Any]:
+        """Draw from 0 to 1 in place of another decoder, whose schedule is too short for 255."""
+        is_default = sizes.arguments["white_level"] == PAPER_WHITE_LEVEL
+        return {"white_level": 1.0} if sizes.is_new and is_default else {}
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")

@@ -16,6 +16,7 @@ from registry.errors import ConfigError
 
 MESSAGE = "model: this run began with other sizes than are now worked out for it, and keeps them"
 SIZE_NOTE = re.compile(r"(model[\w.]*) = .*, worked out from its neighbours")
+DROPPED_NOTE = re.compile(r"(model[\w.]*): dropped (.*), unfit for ")
 HEAD_NOTE = re.compile(r"(model[\w.]*): \S+ is put on ")
 VARIABLES = ("num_landmarks", "image_size")  # from which sizes follow
 
@@ -39,13 +40,19 @@ def with_stored_sizes(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapp
             return cfg
         given, given_keys = _without_heads(given)
         former, former_keys = _without_heads(stored)
-        for key in given_keys | former_keys:
+        for key in given_keys | former_keys | _find_dropped(cfg):
             path, _, name = key.rpartition(".")
             for each in (given, former):
                 (get_node(each, path) or {}).pop(name, None)
         if given["model"] == former["model"]:
             return {**cfg, "model": stored["model"], NOTES_KEY: get_notes(stored)}
     return cfg
+
+
+def _find_dropped(cfg: Mapping[str, Any]) -> set[str]:
+    """Return the keys of the arguments that a new part has not inherited, as it once may have."""
+    matches = filter(None, map(DROPPED_NOTE.match, get_notes(cfg)))
+    return {f"{match[1]}.{name}" for match in matches for name in match[2].split(", ")}
 
 
 def _without_heads(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], set[str]]:

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import json
 import warnings
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -105,23 +104,6 @@ def inherited_files(file: Path) -> list[Path]:
     if is_resolved(file):
         return [file]
     return [config.path for config in _parse(file).walk()]
-
-
-def find_configs_with(value: str, folders: Iterable[Path] = (SHIPPED_CONFIG_DIR,)) -> list[str]:
-    """Return the names of the Python configs in which a string is a value, also by inheritance."""
-    files = sorted(file for folder in folders for file in folder.glob("*.py"))
-    texts = _with_inherited(tuple((file, file.read_text(encoding="utf-8")) for file in files))
-    return [
-        file.stem
-        for file, text in zip(files, texts)
-        if f'"{value}"' in text or f"'{value}'" in text
-    ]
-
-
-@lru_cache(maxsize=4)
-def _with_inherited(texts: tuple[tuple[Path, str], ...]) -> list[str]:
-    """Return the texts of configs; those with a base are run, which is slow, and given as JSON."""
-    return [json.dumps(read_config(file, {})) if BASE_KEY in text else text for file, text in texts]
 
 
 def used_variables(path: Path) -> set[str]:

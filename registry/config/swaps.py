@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from registry.build import resolve
 from registry.composition.draft import REQUIRED, Draft, may_need_sizes
 from registry.composition.failure_notes import describe_failure
 from registry.composition.misfit import find_parts, get_node
@@ -14,7 +13,6 @@ from registry.config.edits import Edit, walk
 from registry.config.input_size import get_data_size
 from registry.errors import ConfigError
 from registry.image_size import ImageSize, as_pair
-from registry.ports import get_connector
 
 NOTES_KEY = "worked_out"  # of a config: a line for each value that the user did not write
 MAX_PROBED_SIDE = 1024  # a larger image is a typo, or takes too long on the CPU
@@ -39,11 +37,6 @@ def get_probe_size(cfg: Mapping[str, Any]) -> ImageSize | None:
         if size and min(as_pair(size)) > 0 and max(as_pair(size)) <= MAX_PROBED_SIDE:
             return size
     return None
-
-
-def says_how_it_connects(cfg: Mapping[str, Any]) -> bool:
-    """Return whether the pipeline of a config has a ``connect_parts``."""
-    return get_connector(resolve(cfg["model"]["type"], "model")) is not None
 
 
 def find_swaps(edit: Edit) -> set[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -155,3 +155,8 @@ def _warn_if_too_exact(row: Mapping[str, Any]) -> list[str]:
     if row["unit"] != "% of image" or row["value"] >= 0.1:
         return []
     return ["the landmarks equal the annotation: is it drawn in the images?"]
+
+
+def name_scores(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
+    """Return the test scores as ``test_PROTOCOL``, like the ``val_PROTOCOL`` of validation."""
+    return {f"test_{row['protocol']}": row["value"] for row in rows if row["value"] is not None}

@@ -260,3 +260,12 @@ def show_status(text: str) -> None:
     """Show a passing status on a terminal; in a distributed run, only the first process does."""
     if not dist.is_initialized() or dist.get_rank() == 0:
         progress.write_status(text)
+
+
+def copy_buffers_of_first_process(module: torch.nn.Module) -> None:
+    """Make all processes score the checkpoint's model; each has trained its own batch norm."""
+    buffers = dict(module.named_buffers(remove_duplicate=False))
+    shared = [{name: buffers[name].cpu() for name in module.state_dict() if name in buffers}]
+    dist.broadcast_object_list(shared)
+    for name, value in shared[0].items():
+        buffers[name].copy_(value)

@@ -14,7 +14,9 @@ import torch
 from mmengine.dist import get_rank
 
 from registry.build import build, build_model, without_pretrained
+from registry.composition.part_names import find_failing_component
 from registry.composition.pipeline_checks import has_own_preparation, refuse_lazy_layers
+from registry.config.input_size import check_shapes
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Train, parse_section
 from registry.contract import Landmarks, MissingFieldError, need
@@ -28,12 +30,7 @@ from registry.io import checkpoint
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 from registry.training.activation_checkpoint import enable_checkpointing
-from registry.training.dry_run_errors import (
-    check_silent_misfits,
-    explain_failure,
-    explain_misfits,
-    find_failing_component,
-)
+from registry.training.dry_run_errors import check_silent_misfits, explain_failure, explain_misfits
 from registry.training.dry_run_inference import try_inference
 from registry.training.gradient_check import GradientCheck, find_parameters
 from registry.training.initial_weights import get_submodule
@@ -75,6 +72,7 @@ def dry_run(
             the reason, the nearest sizes that work. Or the model cannot learn.
         RunError: the GPU cannot be used.
     """
+    check_shapes(cfg)
     with checkpoint.keep_rng_state():
         datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
         trial = _Trial(cfg, datasets)

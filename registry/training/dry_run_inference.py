@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from registry.build import build
+from registry.composition.part_names import describe_component, find_failing_component
 from registry.composition.pipeline_checks import (
     check_landmark_metrics,
     describe_model,
@@ -21,7 +22,6 @@ from registry.data.out_of_distribution import measure_dataset
 from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.image_size import as_pair
-from registry.training.dry_run_errors import describe_component, find_failing_component
 
 if TYPE_CHECKING:
     from registry.evaluation.batch_loop import Metrics

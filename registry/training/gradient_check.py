@@ -11,7 +11,7 @@ import torch
 from torch import Tensor, nn
 
 from registry.composition.misfit import find_parts
-from registry.training.dry_run_errors import describe_owner
+from registry.composition.part_names import describe_owner
 from registry.training.step import TrainModule
 
 ZERO_INIT_STD = 0.01

@@ -10,13 +10,11 @@ from typing import Any
 
 import torch
 from mmengine.dist import get_dist_info, get_rank
-from torch import distributed as dist
 from torch import nn
 from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_initialized, build_model
 from registry.composition.frozen_parts import describe_random_parts
-from registry.config.input_size import check_shapes
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
@@ -25,12 +23,13 @@ from registry.data.record_framing import record_framing
 from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
+from registry.evaluation.rows import name_scores
 from registry.field_checks import check_metrics
 from registry.framing import FRAMING_KEY
 from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
 from registry.runtime.device import select_device
-from registry.runtime.distributed import log_rank_zero, show_status
+from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
 from registry.runtime.memory_format import to_channels_last
 from registry.runtime.precision import EXACT, PRECISION_KEY, select_precision
 from registry.training import job_state
@@ -122,7 +121,6 @@ class Job:
         if self.settings.fsdp and get_dist_info()[1] > 1:
             # all processes must run a sharded backbone together, whichever images they have cached
             self.feature_cache.enabled = False
-        check_shapes(cfg)
         metrics: dict[str, Any] = {}
         self.left_out: list[str] = []
         if cfg.get("evaluate"):  # find mistakes there before training, not after it
@@ -223,7 +221,7 @@ class Job:
             return []
         pipeline = self.evaluated()
         if together:
-            _copy_buffers_of_first_process(pipeline)
+            copy_buffers_of_first_process(pipeline)
         with use_feature_cache(self.feature_cache):
             rows = evaluate(
                 pipeline, self.cfg, "last", self.datasets, self.metrics, together=together
@@ -232,7 +230,7 @@ class Job:
             return []
         write_metrics(rows, self.work_dir / "metrics.json")
         provenance.record_scores(self.work_dir)
-        self.dashboards.add_scalars(_name_scores(rows), self.iteration)
+        self.dashboards.add_scalars(name_scores(rows), self.iteration)
         return rows
 
     def set_lr(self, optimizer: torch.optim.Optimizer, iteration: int) -> None:
@@ -261,17 +259,3 @@ class Job:
         job_state.restore(self, state, runner)
         self.iteration = int(state["iteration"])
         return self.iteration
-
-
-def _copy_buffers_of_first_process(module: nn.Module) -> None:
-    """Make all processes score the checkpoint's model; each has trained its own batch norm."""
-    buffers = dict(module.named_buffers(remove_duplicate=False))
-    shared = [{name: buffers[name].cpu() for name in module.state_dict() if name in buffers}]
-    dist.broadcast_object_list(shared)
-    for name, value in shared[0].items():
-        buffers[name].copy_(value)
-
-
-def _name_scores(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
-    """Return the test scores as ``test_PROTOCOL``, like the ``val_PROTOCOL`` of validation."""
-    return {f"test_{row['protocol']}": row["value"] for row in rows if row["value"] is not None}

@@ -164,13 +164,12 @@ def make_runner(
 @contextlib.contextmanager
 def restore_globals() -> Iterator[None]:
     """Give the caller back its random state, and the current instances of mmengine."""
-    rng_state = checkpoint.get_rng_state()
     kinds = (MMLogger, MessageHub, Visualizer)
     instances = [(kind._instance_dict, set(kind._instance_dict)) for kind in kinds]
     try:
-        yield
+        with checkpoint.keep_rng_state():
+            yield
     finally:
-        checkpoint.set_rng_state(rng_state)
         for by_name, previous in instances:  # the current instance is the last one
             for name in set(by_name) - previous:
                 del by_name[name]

@@ -70,16 +70,18 @@ def run(name: str | None = None, config: str | None = None) -> CommandResult:
 
 
 def _list_fitting(config: str, slot: str | None) -> CommandResult:
+    from registry.build import resolve
     from registry.composition.alternatives import try_alternatives
     from registry.composition.misfit import find_parts
     from registry.config.loader import load_config
-    from registry.config.swaps import get_probe_size, says_how_it_connects
+    from registry.config.swaps import get_probe_size
     from registry.errors import did_you_mean
+    from registry.ports import get_connector
     from registry.runtime.progress import track_progress
 
     cfg = load_config(config)
     size = get_probe_size(cfg)
-    if not size or not says_how_it_connects(cfg):
+    if not size or get_connector(resolve(cfg["model"]["type"], "model")) is None:
         raise UsageError(
             f"parts cannot be tried in {config}: that needs an image_size, and a pipeline with "
             "connect_parts. Train it with the part instead, which begins with a trial step."
@@ -240,7 +242,7 @@ def _find_provider(name: str) -> str:
 
 def _find_configs(name: str) -> list[str]:
     """Return the names of the zoo's configs, including those of plugins, that use ``name``."""
-    from registry.config.files import find_configs_with
+    from zoo.catalog.config_search import find_configs_with
     from zoo.catalog.index import all_entries
 
     folders = {entry.config.parent for entry in all_entries().values() if entry.config}

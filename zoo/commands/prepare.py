@@ -315,7 +315,7 @@ def _format_row(row: Mapping[str, Any]) -> tuple[str, ...]:
 
 def find_configs_using(name: str) -> list[str]:
     """Return the shipped configs that read ``data/<name>``."""
-    from registry.config.files import find_configs_with
+    from zoo.catalog.config_search import find_configs_with
 
     return find_configs_with(f"data/{name}")
 

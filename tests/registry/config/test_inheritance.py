@@ -9,10 +9,10 @@ from mmengine import Config
 
 from registry import ConfigError, load_config
 from registry._compat.configs import translate_config
-from registry.config.files import find_configs_with
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from tests.support.paths import ROOT
+from zoo.catalog.config_search import find_configs_with
 
 IMM = ROOT / "configs/imm_puppets.py"
 VARIANTS = [path for path in sorted(IMM.parent.glob("*.py")) if "\n_base_ =" in path.read_text()]

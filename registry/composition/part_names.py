@@ -1,0 +1,45 @@
+"""Name the part of a config that holds a module or a parameter, or in which an error arose."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from registry.build import is_component
+
+
+def describe_owner(cfg: Mapping[str, Any], path: str) -> str:
+    """Describe the innermost component of a config that holds a module or a parameter."""
+    while path:
+        if description := describe_component(cfg, path):
+            return description
+        path = path.rpartition(".")[0]
+    return "the model"
+
+
+def find_failing_component(
+    error: BaseException, components: Mapping[str, Any], cfg: Mapping[str, Any]
+) -> str:
+    """Describe the innermost component of the config in the traceback of an error."""
+    paths = {id(part): path for path, part in components.items()}
+    description, traceback = "the training step", error.__traceback__
+    while traceback is not None:
+        instance = traceback.tb_frame.f_locals.get("self")
+        path = paths.get(id(instance), "")
+        if instance is not None and path and (name := describe_component(cfg, path)):
+            description = name
+        traceback = traceback.tb_next
+    return description
+
+
+def describe_component(cfg: Any, path: str) -> str | None:
+    """Return ``model.encoder (encoders/unet)`` for a module's path; None if not in the config."""
+    node, keys = cfg, path.replace("pipeline", "model", 1).split(".")
+    for key in keys:
+        if isinstance(node, (list, tuple)) and key.isdigit() and int(key) < len(node):
+            node = node[int(key)]
+        elif isinstance(node, Mapping) and key in node:
+            node = node[key]
+        else:
+            return None
+    return f"{'.'.join(keys)} ({node['type']})" if is_component(node) else None
