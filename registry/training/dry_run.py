@@ -31,7 +31,7 @@ from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.dry_run_errors import check_silent_misfits, explain_failure, explain_misfits
-from registry.training.dry_run_inference import try_inference
+from registry.training.dry_run_inference import NUM_ITEMS, try_inference
 from registry.training.gradient_check import GradientCheck, find_parameters
 from registry.training.initial_weights import get_submodule
 from registry.training.optimizer import build_optimizer, build_schedulers, get_optimizer_config
@@ -41,7 +41,6 @@ from registry.training.step_counter import find_step_counts
 if TYPE_CHECKING:
     from registry.evaluation.batch_loop import Metrics
 
-NUM_ITEMS = 2
 NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment
 LATE_STEP = 10**9
 MAX_BATCHES = 6  # further ones are tried only while some parameters have had no gradient
