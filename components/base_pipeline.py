@@ -35,7 +35,6 @@ from registry.data.loader import RunCache
 from registry.field_checks import UNDECLARED
 from registry.protocols import Critic, Prior
 from registry.roles import CRITICS
-from registry.runtime.process_state import use_fixed_random_numbers
 
 __all__ = ["BasePipeline", "RenderingPipeline", "critic_scores", "frozen_call", "read_landmarks"]
 
@@ -209,8 +208,7 @@ class BasePipeline(nn.Module):
             return self(batch) if self._forward_has_run else None
         self._forward_has_run = False
         try:
-            with use_fixed_random_numbers():  # a package is verified by repeating this call
-                outputs: Outputs = self(batch)
+            outputs: Outputs = self(batch)
         except (MissingFieldError, KeyError):  # the latter for an entry of extra
             return None
         except Exception as error:

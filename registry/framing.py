@@ -64,7 +64,7 @@ def summarize(record: Mapping[str, Any]) -> str:
 
     Example:
         >>> summarize({"fit": "pad", "crop": [8, 0, 32, 48]})
-        'cropped to (8, 0, 32, 48), padded with black'
+        'cropped to (8, 0, 32, 48), padded with its surroundings in the frame and then with black'
     """
     steps = []
     if crop := record.get("crop"):
@@ -72,6 +72,7 @@ def summarize(record: Mapping[str, Any]) -> str:
         steps.append(f"cropped to {tuple(crop)}" + (" of {} x {}".format(*size) if size else ""))
     shape = " to a square" if record.get("square") else ""
     padding = "their edges" if record.get("padding") == "edge" else "black"
+    padding = f"its surroundings in the frame and then with {padding}" if crop else padding
     fits = {"pad": f"padded{shape} with {padding}", "crop": f"cropped{shape} at the centre"}
     steps.append(fits.get(record.get("fit", "stretch"), "stretched"))
     background = record.get("background")

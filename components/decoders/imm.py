@@ -54,7 +54,7 @@ class Imm(ImageDecoder):
         num_landmarks: int,
         appearance_channels: int = 256,
         width: int = 32,
-        white_level: float = PAPER_WHITE_LEVEL,
+        white_level: float = 255.0,
         out_channels: int = 3,
     ) -> None:
         super().__init__(out_channels)

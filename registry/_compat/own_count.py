@@ -12,10 +12,10 @@ COUNT = "done"
 
 
 @cache
-def counts_elsewhere(cls: type, base: type) -> bool:
-    """Return whether a class has ``done += ...`` or ``done.add_(...)`` outside its ``forward``.
+def counts_by_itself(cls: type, base: type) -> bool:
+    """Return whether a class has ``done += ...`` or ``done.add_(...)`` in a method of its own.
 
-    Watching a call cannot tell that, since such a method may be called at any time.
+    Watching a call cannot tell that, since a method may count at any time, or only sometimes.
     """
     own_classes = (each for each in cls.__mro__ if each not in base.__mro__)
     members = (member for each in own_classes for member in vars(each).values())
@@ -23,7 +23,7 @@ def counts_elsewhere(cls: type, base: type) -> bool:
 
 
 def _adds_to_count(function: Any) -> bool:
-    if not inspect.isfunction(function) or function.__name__ in ("__init__", "forward"):
+    if not inspect.isfunction(function) or function.__name__ == "__init__":
         return False
     for step, following in pairwise(dis.get_instructions(function)):
         if step.argval == COUNT and (step.opname == "STORE_ATTR" or following.argval == "add_"):

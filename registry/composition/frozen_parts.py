@@ -9,6 +9,7 @@ from typing import Any
 from torch import Tensor, nn
 
 from registry.composition.misfit import find_parts, get_node
+from registry.framing import has_same_geometry, summarize
 
 LOADING_ARGUMENTS = ("weights", "init_cfg")  # they say where a network began, not what it does
 
@@ -34,24 +35,36 @@ def describe_random_parts(
 
 
 def describe_changed_part(
-    module: nn.Module, cfg: Mapping[str, Any], key: str, trained: Any, source: str
+    module: nn.Module,
+    cfg: Mapping[str, Any],
+    key: str,
+    source_key: str,
+    source: Any,
+    framing: Mapping[str, Any] | None,
 ) -> list[str]:
     """Warn of each setting of a frozen part with which its weights were not trained.
 
     Args:
         module: the part.
         cfg, key: its config, and its dotted key there.
-        trained: the config of the part whose weights it got; None if that is unknown.
-        source: where these weights come from.
+        source_key, source: its key in the trained model, and the ``InitialWeights`` of that model.
+        framing: how the frames that the part will get are made; None if that is unknown.
     """
-    if trained is None or not _is_frozen(module):
+    if not _is_frozen(module):
         return []
+    trained = get_node({"model": getattr(source, "model", None)}, source_key)
     own, trained = json.loads(json.dumps([get_node(cfg, key), trained]))  # tuples become lists
-    return [
-        f"warning: {path} is {value!r}, but {source} was trained with {other!r}. That part is "
-        "frozen, so it cannot adapt."
-        for path, value, other in _iter_differences(own, trained, key)
+    changes = [
+        f"{path} is {value!r}, but {source.name} was trained with {other!r}"
+        for path, value, other in (_iter_differences(own, trained, key) if trained else ())
     ]
+    learned = getattr(source, "framing", None)
+    if framing is not None and learned is not None and not has_same_geometry(framing, learned):
+        changes.append(
+            f"{key} gets frames that are {summarize(framing)}, but those of {source.name} were "
+            f"{summarize(learned)}"
+        )
+    return [f"warning: {change}. That part is frozen, so it cannot adapt." for change in changes]
 
 
 def _iter_differences(own: Any, other: Any, path: str) -> Iterator[tuple[str, Any, Any]]:

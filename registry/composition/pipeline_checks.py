@@ -61,9 +61,23 @@ def describe_model(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> lis
     notes: list[str] = []
     # a model that fails even with all its parts may only lack its preparation
     with suppress(Exception), without_trace():
+        notes += _describe_seen_states(pipeline, cfg)
         notes += _describe_landmarks(pipeline, cfg, images)
         notes += _describe_unpublishable(pipeline, cfg, images)
     return notes
+
+
+def _describe_seen_states(pipeline: Any, cfg: Mapping[str, Any]) -> Iterator[str]:
+    """Warn of metrics of forecast states, which the default ``infer`` takes from ``forward``."""
+    owner = next((cls for cls in type(pipeline).__mro__ if "infer" in vars(cls)), None)
+    if not (owner and "_infer_clip" in vars(owner) and hasattr(pipeline, "forecast")):
+        return
+    for name, node in (get_node(cfg, "evaluate.metrics") or {}).items():
+        if "states" in getattr(resolve(node["type"], name), "reads", ()):
+            yield (
+                f"evaluate.metrics.{name} scores the states of forward, which gets the whole clip. "
+                "Unless it predicts them from the given frames alone, write infer."
+            )
 
 
 def _describe_landmarks(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> Iterator[str]:

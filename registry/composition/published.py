@@ -11,6 +11,7 @@ from registry.build import build_to_fill, get_slots, is_component, resolve
 from registry.composition.misfit import find_parts
 from registry.contract import Batch, Outputs
 from registry.protocols import Critic, Prior
+from registry.runtime.process_state import use_fixed_random_numbers
 
 TRAINING_ONLY_PROTOCOLS = {Critic, Prior}
 
@@ -35,7 +36,8 @@ def lacks_training_parts(pipeline: nn.Module) -> bool:
 def infer_as_published(pipeline: Any, batch: Batch) -> Outputs:
     """Return the outputs of ``infer``; those of ``predict`` if it needs a part that is left out."""
     try:
-        outputs: Outputs = pipeline.infer(batch)
+        with use_fixed_random_numbers():  # a package is verified by repeating this call
+            outputs: Outputs = pipeline.infer(batch)
     except (AssertionError, AttributeError, TypeError):  # the ways to fail on None
         if not lacks_training_parts(pipeline):
             raise

@@ -74,8 +74,9 @@ class InitConfigResolver:
             of_children: dict[str, Any] = {}
             if len(self.files) > 1 and not is_resolved(init_source):
                 base, of_children = self._find_changes(original, init_original, edits)
-            shared = init_from.shared_options({**of_children, **options}, base, name, init_original)
-            shared = {**part_options, **init_from.shared_frames(base, cfg, init_original), **shared}
+            frames = part_options | init_from.shared_frames(base, cfg, init_original)
+            share = partial(init_from.shared_options, cfg=base, name=name, init_cfg=init_original)
+            shared = frames | share({**of_children, **options})
             resolve = partial(self._resolve_one, name, init_source)
             if not is_recipe(cfg) and (swaps := {key for e in edits for key in find_swaps(e)}):
                 from registry.config.init_swaps import follow_swap  # imports torch
@@ -86,10 +87,9 @@ class InitConfigResolver:
             try:
                 init_configs[name] = init_cfg = resolve(shared)
             except ConfigError as error:  # its part may be of a class without a child's argument
-                plain = {key: v for key, v in of_children.items() if "." not in key} | {**options}
-                shared = part_options | init_from.shared_options(plain, base, name, init_original)
-                init_configs[name] = init_cfg = resolve(shared)
-                add_notes(cfg, [f"{error} So it stays as it is."])
+                others = {k: v for k, v in of_children.items() if not k.startswith("model.")}
+                init_configs[name] = init_cfg = resolve(frames | share({**others, **options}))
+                add_notes(cfg, [f"{error} So its model stays as it is."])
             if options:
                 init_from.check_consistent_options(original, cfg, name, init_original, init_cfg)
         return init_configs

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from registry.data.loader import LazyDatasets
-from registry.io.provenance import digest_files
+from registry.io.provenance import check_unchanged, digest_files
+from registry.runtime import shell
 
 
 def digest_training_data(
@@ -24,3 +25,17 @@ def digest_training_data(
         if files:
             digests[f"data.{name}"] = digest_files(files)
     return digests
+
+
+def check_training_data(datasets: LazyDatasets, work_dir: Path, command: str) -> dict[str, str]:
+    """Return the digests of a run's data, which must be those that it began with.
+
+    Raises:
+        ConfigError: they have changed; the advice suits the ``command`` that owns the folder.
+    """
+    inputs = digest_training_data(datasets, work_dir)
+    if (last := work_dir / "last.pth").is_file():
+        path = shell.quote(str(last))
+        advice = f"To go on with the new data, give another --work-dir and --resume {path}."
+        check_unchanged(work_dir, inputs, advice if command == "train" else "Give another --out.")
+    return inputs

@@ -43,7 +43,7 @@ def resume_command(
     options: Sequence[str] = (),
     program: str = PROGRAM,
 ) -> str:
-    """Return the command that resumes a run, quoted for the
+    """Return the command that resumes a run, quoted for the shell.
 
     Args:
         config: as it was given.

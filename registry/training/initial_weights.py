@@ -11,11 +11,11 @@ from torch import Tensor, nn
 
 from registry._compat.configs import translate_config
 from registry.composition.frozen_parts import describe_changed_part
-from registry.composition.misfit import get_node
 from registry.config import init_from
 from registry.config.runner_keys import as_list
 from registry.config.sections import is_recipe
 from registry.errors import ConfigError, did_you_mean
+from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.partial_weights import load_fitting_layers
 from registry.training.stages import find_init_dirs
@@ -40,9 +40,10 @@ class InitialWeights(NamedTuple):
 
 
 class DescribedWeights(InitialWeights):
-    """These with the config of their ``model``, which is no field: programs unpack four."""
+    """These with their model's config and framing, which are no fields: programs unpack four."""
 
     model: Mapping[str, Any] | None = None
+    framing: Mapping[str, Any] | None = None
 
 
 FindWeights = Callable[[str], InitialWeights]
@@ -61,7 +62,7 @@ def read_weights(source: str, init_root: Path, find_weights: FindWeights | None)
         rows = as_list(cfg.get(CREDITS_KEY))
         rows = [row for row in rows if isinstance(row, dict) and isinstance(row.get("part"), str)]
         weights = DescribedWeights(str(path), checkpoint.model_weights(state), rows)
-        weights.model = cfg.get("model")
+        weights.model, weights.framing = cfg.get("model"), state.get(FRAMING_KEY)
         return weights
     problem = f"train.init: there is no checkpoint '{path}'."
     if source.endswith(init_from.CHECKPOINT_SUFFIX):
@@ -93,10 +94,12 @@ def load_initial_weights(
     init_root: Path,
     find_weights: FindWeights | None,
     untrained: Mapping[str, InitialWeights] | None = None,
+    framing: Mapping[str, Any] | None = None,
 ) -> tuple[dict[str, Any], list[str]]:
     """Load the layers that fit into each part that a config's ``train.init`` names.
 
     ``untrained`` has stand-ins, by name, for the weights of configs that are still to be trained.
+    ``framing`` is the record of the run's frames.
 
     Returns:
         The config with the credits of these weights, and lines that name what starts anew, what is
@@ -114,10 +117,8 @@ def load_initial_weights(
         weights = (untrained or {}).get(name) or read_weights(run, init_root, find_weights)
         module = get_submodule(pipeline, part)
         notes += _load_part(module, part, weights, source, cfg)
-        trained = get_node({"model": getattr(weights, "model", None)}, init_from.model_key(source))
-        notes += describe_changed_part(
-            module, cfg, init_from.model_key(part), trained, weights.name
-        )
+        keys = init_from.model_key(part), init_from.model_key(source)
+        notes += describe_changed_part(module, cfg, *keys, weights, framing)
         for row in weights.credits:
             # the terms of a network also apply to some of its layers
             place = part if _move(source, row["part"], part) else _move(row["part"], source, part)
@@ -137,7 +138,7 @@ def _load_part(
         name, _ = init_from.split_reference(cfg["train"]["init"][part])
         raise ConfigError(
             f"{label} has weights for {parts}, but none for '{source}'. Choose one, as in "
-            f"'{name}:PART', or leave {part} out of train.init."
+            f"'{name}:PART', take all with '{name}:pipeline', or leave {part} out of train.init."
         )
     # Inner parts may have their own key in train.init, and a package lacks what only trains.
     inner = [_move(key, part, "pipeline") for key in cfg["train"]["init"] if key != part]

@@ -127,8 +127,8 @@ class Job:
             metrics, self.left_out = applicable_metrics(build_metrics(cfg), self.datasets)
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
-        for name in ("train", "val"):
-            self.datasets(name)
+        self.framing = record_framing(cfg, self.datasets("train"))
+        self.datasets("val")
         show_status("building the model ...")
         torch.manual_seed(self.settings.seed)
         with explain_misfits(cfg), LoadedTensors() as loaded:
@@ -139,11 +139,12 @@ class Job:
         if resume is None:
             self.warnings = dry_run(cfg, self.datasets, metrics, draws) if trial_step else ()
             with loaded:
-                self.cfg, notes = load_initial_weights(pipeline, cfg, self.init_root, find_weights)
+                self.cfg, notes = load_initial_weights(
+                    pipeline, cfg, self.init_root, find_weights, framing=self.framing
+                )
             self.init_notes = notes + describe_random_parts(pipeline, cfg, loaded.find(pipeline))
         else:  # the metrics may have changed since the trial step
             check_metrics(pipeline, metrics)
-        self.framing = record_framing(cfg, self.datasets("train"))
         self.module = TrainModule(
             pipeline,
             losses,

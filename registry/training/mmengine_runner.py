@@ -20,7 +20,7 @@ from typing import Any
 
 import torch
 from mmengine.config import Config
-from mmengine.dist import get_dist_info
+from mmengine.dist import all_gather_object, get_dist_info
 from mmengine.logging import MessageHub, MMLogger
 from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
@@ -117,7 +117,8 @@ def make_runner(
     if settings.sync_batch_norm and select_device().type == "cuda":
         cfg["sync_bn"] = "torch"  # wrap_model converts the layers if there are several processes
     if world_size > 1 and not job.sharded and not cfg.get("find_unused_parameters"):
-        cfg["find_unused_parameters"] = has_unused_parameters(job.cfg, job.datasets)
+        answers = all_gather_object(has_unused_parameters(job.cfg, job.datasets))
+        cfg["find_unused_parameters"] = any(answers)
 
     def loop(runner: Any, dataloader: Any) -> TrainLoop:
         # a closure: mmengine deep-copies the arguments in a loop's config, including the model

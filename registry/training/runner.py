@@ -17,13 +17,12 @@ from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
 from registry.data import out_of_distribution
-from registry.data.digests import digest_training_data
+from registry.data.digests import check_training_data
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError
 from registry.io import atomic, provenance
-from registry.runtime import shell
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
@@ -186,6 +185,7 @@ def train_init_stages(
     """Train all stages but the last, in order, each under the lock of its own folder."""
     *init_stages, last = stages
     for stage in init_stages:
+        stage.work_dir = stage.find_dir() if stage.find_dir else stage.work_dir
         last.say(f"train.init: training {stage.work_dir.name} first, for the initial weights")
         with training_context(stage.work_dir, launcher, None) as cleanup:
             _train(_build_job(stage, find_weights), stage, cleanup)
@@ -227,23 +227,12 @@ def _prepare_module(job: Job) -> torch.optim.Optimizer:
     return build_optimizer(job.module, settings, job.runner_settings.get("optim_wrapper"))
 
 
-def _check_training_data(job: Job, command: str) -> dict[str, str]:
-    """Return the digests of a run's data, which must be those that it began with."""
-    inputs, last = digest_training_data(job.datasets, job.work_dir), job.work_dir / "last.pth"
-    if last.is_file():
-        path = shell.quote(str(last))
-        advice = f"To go on with the new data, give another --work-dir and --resume {path}."
-        advice = advice if command == "train" else "Give another --out."
-        provenance.check_unchanged(job.work_dir, inputs, advice)
-    return inputs
-
-
 def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     """Train in a locked folder; nothing is written there until all checks have passed."""
     cfg, work_dir, settings = job.cfg, job.work_dir, job.settings
     (rank, world_size), device = get_dist_info(), select_device()
     has_checkpoint = (work_dir / "last.pth").is_file()
-    inputs = _check_training_data(job, stage.command)
+    inputs = check_training_data(job.datasets, work_dir, stage.command)
     optimizer = _prepare_module(job)
     hooks = [
         build({"type": "hooks/summary"}, "train"),  # first: its lines come before the bar

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,7 @@ class Stage:
         cfg, work_dir, init_root, resume, command, trial_step: as for ``registry.train``.
         draws: it ends by drawing its results.
         prefix: of its keys in ``--cfg-options``, such as ``origins.NAME.``.
+        find_dir: returns the folder of an init config, which another run may have taken since.
         is_new: it has no checkpoint to continue from.
         pending: the folders of its init configs that are still to be trained, by name.
         datasets: those that its trial has built, if it is the next to train.
@@ -47,6 +49,7 @@ class Stage:
     trial_step: bool = True
     draws: bool = False
     prefix: str = ""
+    find_dir: Callable[[], Path] | None = None
     is_new: bool = True
     pending: dict[str, Path] = field(default_factory=dict)
     datasets: LazyDatasets | None = None
@@ -87,7 +90,9 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
         if folder.name != name:
             stage.say(f"train.init: {folder.with_name(name)} has other settings, and is kept")
         prefix = f"{stage.prefix}{init_from.OPTION_PREFIX}{name}."
-        earlier += list_stages(Stage(init_cfg, folder, stage.init_root, prefix=prefix), planned)
+        find_dir = partial(_find_init_dir, name, stage.cfg["origins"][name], folder.parent, planned)
+        init_stage = Stage(init_cfg, folder, stage.init_root, prefix=prefix, find_dir=find_dir)
+        earlier += list_stages(init_stage, planned)
     return [*earlier, stage]
 
 
@@ -119,8 +124,8 @@ def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
 def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Config]) -> Path:
     plain = root / name
     own = root / f"{name}-{_digest_settings(cfg)}"
-    other = planned.get(plain) or _read_config(plain)
-    is_taken = other is not None and not _trains_alike(other, cfg)
+    others = filter(None, (planned.get(plain), _read_config(plain)))
+    is_taken = not all(_trains_alike(other, cfg) for other in others)
     return own if is_taken or _read_config(own) else plain
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from registry._compat.own_count import counts_elsewhere
+from registry._compat.own_count import counts_by_itself
 from registry.typecheck import is_shipped
 
 
@@ -31,7 +31,7 @@ class StepCounter(nn.Module):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         cls: type = type(self)
         is_built_in = is_shipped(cls)  # these count by themselves
-        if not self.training or is_built_in or counts_elsewhere(cls, StepCounter):
+        if not self.training or is_built_in or counts_by_itself(cls, StepCounter):
             return super().__call__(*args, **kwargs)
         count = self.done
         self.done = count.clone()  # the backward pass may need the value that forward saw

@@ -10,11 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from components.data.landmark_cache import fingerprint
+from components.data.store.reader import is_prepared
 from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
-from registry.framing import SCORED_SPLITS
+from registry.framing import SCORED_SPLITS, summarize
 from registry.image_size import require_square
 from registry.io import checkpoint
 from registry.io.folders import claim_folder
@@ -197,6 +198,13 @@ def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> 
 def _fit_images_as_teacher(cfg: dict[str, Any], model: Model) -> None:
     """Make the datasets pad or crop their images as the teacher's did, unless they say how."""
     assert model.preprocess is not None
+    record = model.preprocess.to_record()
+    is_like_a_set = record.get("padding") == "edge" or record.get("square")
+    if is_like_a_set and not is_prepared(cfg["data"]["train"]["root"]):
+        write_line(
+            f"warning: the teacher has learned from frames that were {summarize(record)}, which "
+            f"only prepare does. Prepare your data with --fit {record['fit']}, and distil on those."
+        )
     for split in ("train", *SCORED_SPLITS):
         if (dataset := getattr(parse_section(cfg, "data"), split)) is not None:
             if model.preprocess.fit != "stretch":

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from torch import nn
@@ -18,7 +19,7 @@ from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
 from registry.data.record_framing import measure_size
 from registry.errors import ConfigError
-from registry.framing import FRAMING_KEY, Framing, stated_framing, unwrap_node
+from registry.framing import FRAMING_KEY, Framing, stated_framing, stated_options, unwrap_node
 from registry.plugins import find_plugin
 from registry.protocols import Pipeline
 from registry.runtime.precision import PRECISION_KEY
@@ -232,6 +233,8 @@ def recall_framing(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> Framing:
         if frames.get("type") == "datasets/frames" and is_prepared(frames["root"]):
             store = FrameStore(frames["root"], frames["image_size"], cache=False)
             record = store.describe_fit() or record
+        elif frames.get("type") == "datasets/frames" and Path(frames["root"]).exists():
+            record = stated_options(node)  # what it does not state is its default
         elif is_size_left_to_data(cfg) and _takes_own_pair(frames):
             # Releases before 0.7.0, which store no precision, gave such a pair no meaning.
             if "optimizer" in state and PRECISION_KEY not in state:

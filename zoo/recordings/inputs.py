@@ -6,6 +6,7 @@ from pathlib import Path
 
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import report_skipped
+from components.data.media.transparency import warn_of_video_alpha
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
 from registry.framing import has_same_geometry, summarize
 from registry.runtime.progress import write_line
@@ -45,7 +46,9 @@ def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list
             images = ImageRecording(path)
             images.background = preprocess.background_colour
             return [images]
-        return [VideoRecording(path, None if full_size else preprocess)]
+        video = VideoRecording(path, None if full_size else preprocess)
+        warn_of_video_alpha(path, preprocess.background_colour)
+        return [video]
     # each frame is read once, so a cache would only take memory
     store = FrameStore(path, preprocess.image_size, cache=False)
     clips_by_file: dict[str, list[int]] = {}

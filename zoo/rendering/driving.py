@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from components.data.media.displayed import iter_displayed
 from components.data.media.files import is_image
 from components.data.media.skipped_files import report_all_but_images
-from components.data.media.transparency import Colour
+from components.data.media.transparency import Colour, warn_of_video_alpha
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
 from registry.framing import WHITE
@@ -40,6 +40,8 @@ class DrivingVideo:
         self.path, self.errors = path, set[str]()
         self.background = background
         self._reader = None if path.is_dir() or is_single_image(path) else VideoReader(path)
+        if self._reader is not None:
+            warn_of_video_alpha(path, background)
         num_images = sum(map(is_image, path.iterdir())) if path.is_dir() else 1
         self.fps = PLAYBACK_FPS if self._reader is None else self._reader.fps
         self.expected_length = num_images if self._reader is None else self._reader.expected_length

@@ -38,6 +38,7 @@ def initial_weights(ref: str) -> InitialWeights:
     rows[-1] |= {"license": model.entry.license} if model.entry.license else {}
     weights = DescribedWeights(ref, model.state_dict(), rows, list(_find_training_only(node)))
     weights.model = node
+    weights.framing = model.preprocess.to_record() if model.preprocess else None
     return weights
 
 

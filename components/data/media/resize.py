@@ -64,7 +64,7 @@ def fit_image(
         image_size: side of the result in pixels, or (h, w).
         fit: "stretch" both axes, "pad" the short one with black, or "crop" to the center of the
             long one.
-        crop: (left, top, width, height) in original pixels, cut out first.
+        crop: (left, top, width, height) in original pixels, cut out first; "pad" widens it.
         border: OpenCV's border mode for pixels outside the image; black by default.
         bilinear: shrink as :func:`resize_by_halving` does, instead of averaging by area.
 

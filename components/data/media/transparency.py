@@ -19,6 +19,7 @@ from components.data.media.images import (
 )
 from components.data.media.video import VideoReader
 from registry.framing import STORED
+from registry.runtime.progress import write_line
 
 Colour = tuple[int, int, int]
 
@@ -91,6 +92,18 @@ def find_background(files: Sequence[Path]) -> list[int] | str | None:
         if np.abs(blend(rgba, colour).astype(int) - stored).mean() > MAX_MEAN_DIFFERENCE:
             return STORED
     return None if colour is None else list(colour)
+
+
+def warn_of_video_alpha(path: Path, background: Colour | None) -> None:
+    """Say if a video, which is read with its stored colours, would look otherwise on a colour."""
+    if background is None or (rgba := _read_video_rgba(path)) is None:
+        return
+    if np.abs(blend(rgba, background).astype(int) - rgba[..., :3]).mean() > MAX_MEAN_DIFFERENCE:
+        write_line(
+            f"warning: {path}: a video is read with the colours that it stores where it is "
+            f"transparent, but the model expects {background} there. Save it on that colour, or "
+            "give its frames as PNG files."
+        )
 
 
 def _read_video_rgba(path: Path) -> Frame | None:

@@ -10,7 +10,8 @@ import torch
 
 from registry import ConfigError, load_config
 from registry.io import checkpoint
-from registry.training.runner import train
+from registry.training.runner import train, train_init_stages
+from registry.training.stages import Stage, list_stages
 from tests.support.runs import ROOT, write_config
 
 REGRESSOR = '''"""Tiny regressor."""
@@ -197,6 +198,17 @@ def test_each_stage_is_tried_once_before_any_is_trained(chain, tmp_path, monkeyp
     assert events == [(init, []) for init in inits]
 
 
+@pytest.mark.slow
+def test_a_folder_that_another_variant_takes_meanwhile_is_left_to_it(run_config, tmp_path):
+    runs = tmp_path / "runs"
+    cfg = load_config(run_config, {"origins.regressor.train.iterations": 3})
+    stages = list_stages(Stage(cfg, runs / "late", runs))
+    train(load_config(run_config), runs / "early")
+    train_init_stages(stages, "none", None)
+    folders = sorted(runs.glob("regressor*"))
+    assert [checkpoint.load(folder / "last.pth")["iteration"] for folder in folders] == [2, 3]
+
+
 CHANGES = [
     ("keypointgan_puppets", "model.rasterizer.squared", True, "model.rasterizer.squared"),
     ("keypointgan_puppets", "data.prior.seed", 5, "data.prior.seed"),
@@ -230,7 +242,8 @@ def test_a_childs_change_that_the_init_config_refuses_is_noted(tmp_path):
     write_config(tmp_path, "regressor.py", REGRESSOR.replace("encoders/stem", "encoders/imm"))
     write_config(tmp_path, "run.py", RUN)
     text = "_base_ = 'run.py'\nmodel = dict(bottleneck=dict(encoder=dict(norm='batch')))\n"
-    cfg = load_config(write_config(tmp_path, "child.py", text))
+    cfg = load_config(write_config(tmp_path, "child.py", text + "train = dict(seed=4)\n"))
+    assert cfg["origins"]["regressor"]["train"]["seed"] == 4
     assert "norm" not in cfg["origins"]["regressor"]["model"]["bottleneck"]["encoder"]
     assert "model.bottleneck.encoder.norm" in cfg["worked_out"][-1]
 

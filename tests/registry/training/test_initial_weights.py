@@ -106,3 +106,13 @@ def test_a_frozen_part_without_weights_is_named(tmp_path):
     assert notes({"image_pipeline": f"{file}:pipeline"}) == []
     [note] = notes({})
     assert note.startswith("warning: model.image_pipeline is frozen, and so keeps its random")
+
+
+def test_a_frozen_part_that_gets_other_frames_is_named(tmp_path):
+    file, _ = store(tmp_path, "factorized_puppets")
+    checkpoint.save(checkpoint.load(file) | {"preprocess": {"fit": "pad"}}, tmp_path / "source.pth")
+    cfg = load_config("forecast_puppets", SMALL | {"train.init.image_pipeline": f"{file}:pipeline"})
+    model = build_model(cfg)
+    assert load_initial_weights(model, cfg, tmp_path, None, framing={"fit": "pad"})[1] == []
+    _, [note] = load_initial_weights(model, cfg, tmp_path, None, framing={"fit": "stretch"})
+    assert "gets frames that are stretched, but those of" in note

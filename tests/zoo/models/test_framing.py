@@ -16,12 +16,13 @@ from PIL import Image
 
 import registry
 import zoo
-from components.data.media.transparency import find_background
+from components.data.media.transparency import find_background, warn_of_video_alpha
 from registry.framing import stated_framing
 from registry.io import checkpoint
 from tests.support.journey.recordings import as_video, make_frames
 from zoo.cli.app import main
 from zoo.models.export import METADATA_KEY
+from zoo.models.metadata import recall_framing
 from zoo.models.preprocess import Preprocess
 from zoo.package.schema import check_config
 from zoo.rendering.edit_pose import Editor
@@ -84,7 +85,7 @@ def test_run_package_and_export_have_the_crop_and_padding_of_training(size, caps
     zoo.save(models[0], "saved", name="saved", license="mit")
     for model in (*models, zoo.build("run"), zoo.load("saved")):
         np.testing.assert_array_equal(seen(model), learned)
-    words = "cropped to (20, 2, 24, 16) of 48 x 24, padded with black"
+    words = "cropped to (20, 2, 24, 16) of 48 x 24, padded with its surroundings in the frame"
     capsys.readouterr()
     run("info run/package")
     assert words in capsys.readouterr().out
@@ -218,6 +219,21 @@ def test_the_background_of_a_video_is_the_colour_that_it_stores():
     assert find_background([Path(as_video(frames, "stretch"))]) == [0, 0, 0]
     frames[..., 3] = 255
     assert find_background([Path(as_video(frames, "stretch"))]) is None
+
+
+def test_a_transparent_video_on_another_colour_is_named(capsys):
+    video = Path(as_video(make_frames(seed=0, transparent="black"), "stretch"))
+    warn_of_video_alpha(video, (0, 0, 0))
+    assert not capsys.readouterr().err
+    warn_of_video_alpha(video, (255, 255, 255))
+    assert "the model expects (255, 255, 255) there" in capsys.readouterr().err
+
+
+def test_an_earlier_run_does_not_take_the_fit_of_its_test_set():
+    write_frames()
+    frames = {"type": "datasets/frames", "root": "clips", "image_size": 32}
+    cfg = {"data": {"train": frames, "test": frames | {"fit": "pad"}}}
+    assert recall_framing(cfg, {}) == {}
 
 
 @pytest.mark.slow

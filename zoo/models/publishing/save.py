@@ -87,8 +87,8 @@ def save(
         notes: text for the notes of the card.
         repo_id: where it will be published: the card then says how to load it from there.
         overwrite: replace an existing package.
-        framing: how its training frames were made, as ``job.framing`` has it. A loaded model knows
-            that; for any other, the default is what ``cfg`` says.
+        framing: how its training frames were made, as ``job.framing`` has it. By default, a loaded
+            model that keeps its config keeps its record; otherwise ``cfg`` decides.
 
     Raises:
         PublishRefusedError: there is no licence, or the weights are not finite.
