@@ -165,8 +165,6 @@ def _nest_dataset(method_dataset: Any, dataset: Any, key: str) -> Any:
         return dataset
     if key == "train" and dataset.get("type") != method_dataset.get("type"):
         dataset = dataset.get("frame_dataset", dataset)
-    if key == "train" and method_dataset.get("scene") and dataset.get("type") == "datasets/frames":
-        dataset = {"scene": True, **dataset}  # the method's losses read it
     if "frame_dataset" in method_dataset and "frame_dataset" not in dataset:
         return {**method_dataset, "frame_dataset": dataset}
     return dataset

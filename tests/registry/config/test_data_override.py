@@ -183,10 +183,3 @@ def test_a_wrong_name():
     with pytest.raises(ConfigError) as caught:
         load_config("factorized_puppets", data="imm_pupets")
     assert str(caught.value) == "there is no config 'imm_pupets'. Did you mean 'imm_puppets'?"
-
-
-def test_a_method_keeps_the_scenes_that_its_losses_read(tmp_path):
-    file = tmp_path / "mine.py"
-    file.write_text("data = dict(train=dict(type='datasets/frames', root='a', image_size=64))\n")
-    assert load_config("factorized_video", data=file)["data"]["train"]["scene"] is True
-    assert "scene" not in load_config("imm_video", data=file)["data"]["train"]
