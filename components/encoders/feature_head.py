@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
+from typing import cast
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.encoders.pretrained import Pretrained
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
+from components.ops.backend.tracing import is_traced
 from components.ops.grid import axis
 from components.ops.stats.patch_features import (
     MIN_FOREGROUND,
@@ -20,6 +24,7 @@ from components.ops.stats.patch_features import (
 from components.ops.warp import warp
 from registry._compat.pickles import fills_old_pickles
 from registry.contract import Encoding, as_encoding, need
+from registry.data.feature_cache import FrozenLayer, active_feature_cache
 from registry.ports import Port, Ports
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
@@ -101,13 +106,25 @@ class FeatureHead(nn.Module):
             self.slopes = nn.Parameter(slopes[:, None, None])
 
     def forward(self, image: Tensor) -> Encoding:
-        projected = F.linear(self._patches(image), self.weight, self.bias).movedim(-1, 1)
-        features, foreground = projected[:, :-1], projected[:, -1:].sigmoid()
-        x = self.dropout(features.contiguous(memory_format=torch.channels_last))
+        projected = self._project(image)
+        features = projected[:, :-1].contiguous(memory_format=torch.channels_last)
+        foreground = projected[:, -1:].sigmoid()
+        x = self.dropout(features)
         maps = self.linear(x) + self.last(self.hidden(x)) + (foreground + MIN_FOREGROUND).log()
         if self.slopes is not None:
             maps = maps + self.slopes * axis(maps.shape[-1], like=maps)
         return Encoding(maps=maps, features=features, foreground=foreground)
+
+    def _project(self, image: Tensor) -> Tensor:
+        """Return the projected features and the foreground's logit, (B, D + 1, h, w)."""
+        project = partial(F.linear, weight=self.weight, bias=self.bias)
+        # a subclass or a hook may change what the backbone gives
+        is_plain = type(self.encoder) is Pretrained and not self.encoder._forward_hooks
+        is_fixed = not (self.weight.requires_grad or self.bias.requires_grad)
+        if not (is_plain and is_fixed) or is_traced() or active_feature_cache() is None:
+            return project(self._patches(image)).movedim(-1, 1)
+        key = tuple((each.data_ptr(), each._version) for each in (self.weight, self.bias))
+        return cast(Pretrained, self.encoder)._frozen_features(image, FrozenLayer(project, key))
 
     def _patches(self, image: Tensor) -> Tensor:
         maps: Tensor = need(as_encoding(self.encoder(image)), "maps")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.data.landmark_cache import fingerprint
@@ -16,7 +16,7 @@ from components.layers.pretrained.backbone import fixed_input_size, load_backbon
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from components.ops.backend.tracing import is_exporting
 from registry.contract import Encoding
-from registry.data.feature_cache import FeatureCache, active_feature_cache
+from registry.data.feature_cache import FeatureCache, FrozenLayer, active_feature_cache
 from registry.image_size import ImageSize, as_pair
 from registry.ports import Ports
 from registry.roles import ENCODERS
@@ -79,11 +79,14 @@ class Pretrained(BackboneEncoder):
         self._key_memo: tuple[Any, str] = (None, "")
 
     def forward(self, image: Tensor) -> Encoding:
-        if self.frozen and not image.requires_grad and not is_exporting():
-            maps = self._cached_features(image)
-        else:
-            maps = self._features(image)
+        maps = self._frozen_features(image, None)
         return Encoding(maps=maps, features=maps)
+
+    def _frozen_features(self, image: Tensor, last_layer: FrozenLayer | None) -> Tensor:
+        """Return the maps after a further frozen layer, if any, from the cache where possible."""
+        if self.frozen and not image.requires_grad and not is_exporting():
+            return self._cached_features(image, last_layer)
+        return _apply(last_layer, self._features(image))
 
     def in_precision(self, precision: str) -> Pretrained | None:
         """Return a copy for inference with its backbone in a lower precision, if that suits it."""
@@ -112,12 +115,12 @@ class Pretrained(BackboneEncoder):
         return torch.cat((first, *resized), dim=1)
 
     @torch.compiler.disable  # type: ignore[untyped-decorator]
-    def _cached_features(self, image: Tensor) -> Tensor:
+    def _cached_features(self, image: Tensor, last_layer: FrozenLayer | None) -> Tensor:
         cache = active_feature_cache()
         if cache is None:
-            return self._features(image)
+            return _apply(last_layer, self._features(image))
         key = self._key() if cache.stores(image.device) else ""
-        return cache(partial(self._features_for, cache), key, image)
+        return cache(partial(self._features_for, cache), key, image, last_layer)
 
     def _features_for(self, cache: FeatureCache, image: Tensor) -> Tensor:
         """Compute features in the precision of a cache; only a missing entry converts anything."""
@@ -127,8 +130,24 @@ class Pretrained(BackboneEncoder):
 
     def _key(self) -> str:
         """Return the hash of weights and settings; it is computed again if a tensor has changed."""
-        state = self.backbone.state_dict()
-        versions = [(tensor.data_ptr(), tensor._version) for tensor in state.values()]
+        versions = [(tensor.data_ptr(), tensor._version) for tensor in _iter_tensors(self.backbone)]
         if versions != self._key_memo[0]:
-            self._key_memo = versions, fingerprint(state, self._settings)
+            self._key_memo = versions, fingerprint(self.backbone.state_dict(), self._settings)
         return self._key_memo[1]
+
+
+def _iter_tensors(module: nn.Module) -> Iterator[Tensor]:
+    """Yield parameters and buffers; torch's own methods build names, which takes milliseconds."""
+    pending = [module]
+    while pending:
+        module = pending.pop()
+        pending += filter(_is_present, module._modules.values())
+        yield from filter(_is_present, (*module._parameters.values(), *module._buffers.values()))
+
+
+def _is_present(value: Any) -> bool:
+    return value is not None
+
+
+def _apply(layer: FrozenLayer | None, maps: Tensor) -> Tensor:
+    return maps if layer is None else layer.forward(maps.movedim(1, -1)).movedim(-1, 1)

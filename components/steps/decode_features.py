@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import torch
 from torch import Tensor
 
 from registry.contract import Appearance, Encoding, need
@@ -47,5 +48,4 @@ def _mean_feature(encoding: Encoding) -> Tensor:
 
 def _fill_background(encoding: Encoding, mean: Tensor) -> Tensor:
     features = need(encoding, "features").detach()
-    filled: Tensor = mean + need(encoding, "foreground").detach() * (features - mean)
-    return filled
+    return torch.addcmul(mean, need(encoding, "foreground").detach(), features - mean)

@@ -12,6 +12,7 @@ from components.ops.backend.transfer import constant, indices
 from components.ops.flips import flip_order
 from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
+from registry.data.deferred_images import transform_images
 from registry.roles import TRANSFORMS
 
 DRIVING_ONLY_FIELDS = ("mask", "weight", "keypoints", "flow")
@@ -65,6 +66,9 @@ class FlipPair:
         def maybe_mirror(x: Tensor | None) -> Tensor | None:
             if x is None or not x.is_cpu:  # reading the mask would wait for a GPU
                 return None if x is None else torch.where(mirror, x.flip(-1), x)
+            return transform_images(x, mirror_rows, "mirror", mirror)
+
+        def mirror_rows(x: Tensor) -> Tensor:
             mirrored = x.clone()
             for row in mirror.flatten().nonzero()[:, 0].tolist():
                 mirrored[row] = x[row].flip(-1)
@@ -79,7 +83,8 @@ class FlipPair:
                 torch.where(swap, source_scene, scene),
             )
         flipped_driving = maybe_mirror(new_driving)
-        sign = 1 - 2 * mirror[:, 0].to(driving.dtype) * constant((1, 0), driving)  # of x, y
+        mirror_factor = mirror[:, 0].to(driving.dtype)
+        sign = 1 - 2 * mirror_factor * constant((1, 0), mirror_factor)  # of x, y
         flow, points, visible = maybe_mirror(batch.flow), batch.keypoints, batch.visible
         if points is not None:
             order = indices(flip_order(points.shape[1], self.flip_pairs or ()), points)

@@ -8,9 +8,10 @@ from typing import Literal
 from torch import Tensor
 
 from components.ops.grid import Grid
-from components.ops.tps import match_aspect
+from components.ops.tps import Spline, match_aspect
 from components.ops.warp import warp
 from registry.contract import Batch, need
+from registry.data.deferred_images import transform_images
 from registry.protocols import Warp
 from registry.roles import TRANSFORMS
 
@@ -47,8 +48,19 @@ class SecondView:
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving", "the training dataset (data.train)")
-        spline = match_aspect(self.driving_warp(seeds, 4, image.device), image)
+        drawn = self.driving_warp(seeds, 4, image.device)
+        spline = match_aspect(drawn, image)
         height, width = image.shape[-2:]
-        sampling_grid = spline.grid(height, width, self.grid)
-        warped = warp(image, sampling_grid, self.padding, self.align_corners)
+
+        def warp_images(images: Tensor) -> Tensor:
+            sampling_grid = spline.grid(height, width, self.grid)
+            return warp(images, sampling_grid, self.padding, self.align_corners)
+
+        if type(drawn) is Spline:  # of a user's own class, we do not know what decides its grid
+            name = "warp", self.padding, self.grid, self.align_corners, drawn.kernel, drawn.canvas
+            tensors = (drawn.control, drawn.weight, drawn.affine)
+            rows = (tensor.expand(len(image), -1, -1) for tensor in tensors)
+            warped = transform_images(image, warp_images, name, *rows)
+        else:
+            warped = warp_images(image)
         return replace(batch, warped=warped, warp=spline)

@@ -1,4 +1,4 @@
-"""A disk cache for the outputs of frozen networks, shared by runs and processes.
+"""A cache for the outputs of frozen networks: on the disk for all runs, and in memory for one.
 
 An entry is one file, ``FOLDER/NETWORK/xx/IMAGE.npy`` in float16, named by the hashes of the
 network's weights and of the image as the network receives it, after any augmentation. NETWORK ends
@@ -7,6 +7,10 @@ therefore valid for every dataset and config, and an interrupted run keeps what 
 folder is ``KEYPOINT_ZOO_FEATURE_CACHE``, by default ``~/.cache/keypoint-zoo/features``; it can be
 deleted at any time. A checksum follows the array in each file, and an entry that does not match it
 is computed again.
+
+While it trains, a run also keeps in memory what its last frozen layer gives for each image, until
+``KEYPOINT_ZOO_FEATURE_MEMORY_MB`` are full. It finds both kinds of entry by the keys of
+:mod:`registry.data.deferred_images`, so it makes an image's pixels only once.
 
 Training and evaluation activate a cache, since they see the same images repeatedly. Prediction does
 not. Nothing is stored or read if the variable is ``off``, or on a CUDA device, which would idle
@@ -20,23 +24,26 @@ import io
 import os
 import shutil
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 from torch import Tensor
 
 from registry._compat.pickles import fills_old_pickles
-from registry.errors import format_error
+from registry.data.deferred_images import identify_images
+from registry.errors import ConfigError, format_error
 from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 
 CHECKSUM_BYTES = 4
+DEFAULT_MEMORY_MB = 512
+MEMORY_VARIABLE = "KEYPOINT_ZOO_FEATURE_MEMORY_MB"
 MAX_KNOWN_IMAGES = 50_000  # whose digests stay in memory
 MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
 
@@ -47,6 +54,30 @@ def cache_folder() -> Path:
     """Return the folder of the feature cache; it need not exist."""
     base = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "keypoint-zoo", "features")
     return Path(os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") or base).expanduser()
+
+
+def memory_budget() -> int:
+    """Return how many bytes of features a training may keep in memory.
+
+    Raises:
+        ConfigError: the environment variable holds no number.
+    """
+    text = os.environ.get(MEMORY_VARIABLE) or str(DEFAULT_MEMORY_MB)
+    if not text.isdecimal():
+        raise ConfigError(f"{MEMORY_VARIABLE} must be a whole number of megabytes, not {text!r}.")
+    return int(text) * 10**6
+
+
+class FrozenLayer(NamedTuple):
+    """A layer after a frozen network that is never trained either.
+
+    Attributes:
+        forward: maps features (b, h, w, C) to (b, h, w, D).
+        key: changes whenever the layer's weights do.
+    """
+
+    forward: Callable[[Tensor], Tensor]
+    key: Hashable
 
 
 def active_feature_cache() -> FeatureCache | None:
@@ -64,7 +95,7 @@ def use_feature_cache(cache: FeatureCache | None) -> Iterator[None]:
         _active.reset(token)
 
 
-@fills_old_pickles(_names=lambda _: {})
+@fills_old_pickles(_names=lambda _: {}, _memory=lambda _: {})
 class FeatureCache:
     """Reads features from the disk, and computes and writes those that are missing.
 
@@ -84,6 +115,7 @@ class FeatureCache:
     # for pickles of earlier releases
     precision = EXACT
     _was_used = False
+    _free_bytes = 0
 
     def __init__(
         self,
@@ -94,6 +126,8 @@ class FeatureCache:
         self.precision = precision
         self._was_used = False
         self._names: dict[Any, str] = {}
+        self._memory: dict[Hashable, Tensor] = {}
+        self._free_bytes = 0
         self.folder = cache_folder()
         self.count_images, self.say = count_images, say
         self.announced, self.writable = False, True
@@ -108,50 +142,95 @@ class FeatureCache:
         """Return whether the features of a network on this device are kept."""
         return self.enabled and device.type != "cuda"
 
-    def __call__(self, network: Callable[[Tensor], Tensor], key: str, images: Tensor) -> Tensor:
+    @contextmanager
+    def keep_in_memory(self, max_bytes: int) -> Iterator[None]:
+        """Keep the first results that fit into so many bytes, until the end of the block.
+
+        Nothing is evicted: an epoch shows every image once, so the oldest is needed next.
+        """
+        self._free_bytes = max_bytes
+        try:
+            yield
+        finally:
+            self._free_bytes = 0
+            self._memory.clear()
+
+    def __call__(
+        self,
+        network: Callable[[Tensor], Tensor],
+        key: str,
+        images: Tensor,
+        last_layer: FrozenLayer | None = None,
+    ) -> Tensor:
         """Return ``network(images)``, rounded to float16 whether it was cached or not.
 
         Args:
             network: frozen and in evaluation mode.
             key: hexadecimal hash of its weights and settings; unused unless :meth:`stores`.
             images: on the network's device.
+            last_layer: is applied to the rounded features, in the dtype of the images.
 
         Shapes:
             (B, 3, H, W) -> (B, C, h, w), channels last, in the dtype of the images
         """
         self._was_used = True
-        if not self.stores(images.device):
-            parts = [part.to(images.dtype) for part in _compute(network, images)]
-            return torch.cat(parts).movedim(-1, 1)
-        pixels = images.detach().movedim(1, -1).float().contiguous().cpu().numpy()
-        files = [self._file(key, image) for image in pixels]
-        features = {file: _read(file) for file in files}
-        missing = [files.index(file) for file, value in features.items() if value is None]
+        device, dtype = images.device, images.dtype
+
+        def finish(features: Tensor) -> Tensor:
+            if last_layer is None:
+                return features
+            return last_layer.forward(features.to(device).to(dtype))
+
+        with torch.autocast(device.type, enabled=False):
+            if not self.stores(device):
+                parts = [finish(part) for part in _compute(network, images)]
+                return torch.cat(parts).to(dtype).movedim(-1, 1)
+            views = identify_images(images)
+            layers = key, self.precision, last_layer and last_layer.key
+            found = {view: self._memory.get((layers, view)) for view in views}
+            missing = {view: views.index(view) for view, value in found.items() if value is None}
+            for view, features in self._load(network, key, images, missing):
+                found[view] = value = finish(features[None])
+                if value.nbytes <= self._free_bytes:
+                    self._memory[layers, view] = value
+                    self._free_bytes -= value.nbytes
+            stacked = torch.cat([each for view in views if (each := found[view]) is not None])
+        return stacked.to(device).to(dtype).movedim(-1, 1)
+
+    def _load(
+        self,
+        network: Callable[[Tensor], Tensor],
+        key: str,
+        images: Tensor,
+        rows: Mapping[Hashable, int],
+    ) -> Iterator[tuple[Hashable, Tensor]]:
+        """Yield key and features (h, w, C) of some rows of a batch, read or else computed."""
+        folder = key[:16] if self.precision == EXACT else f"{key[:16]}-{self.precision}"
+        missing = {}
+        for view, row in rows.items():
+            name = self._name(view, images, row)
+            file = self.folder / folder / name[:2] / f"{name}.npy"
+            if (features := _read(file)) is None:
+                missing[view] = file
+            else:
+                yield view, features
         if missing:
-            computed = (row for part in _compute(network, images[missing]) for row in part.cpu())
-            for index, value in zip(missing, computed):
-                features[files[index]] = value
-                self._write(files[index], value)
-        with torch.autocast("cpu", enabled=False):  # that for bfloat16 refuses to stack float16
-            stacked = torch.stack([each for file in files if (each := features[file]) is not None])
-        return stacked.to(images.device).to(images.dtype).movedim(-1, 1)
+            parts = _compute(network, images[[rows[view] for view in missing]])
+            computed = (features for part in parts for features in part.cpu())
+            for (view, file), features in zip(missing.items(), computed):
+                self._write(file, features)
+                yield view, features
 
-    def _file(self, key: str, image: np.ndarray) -> Path:
-        name = self._name(image)
-        network = key[:16] if self.precision == EXACT else f"{key[:16]}-{self.precision}"
-        return self.folder / network / name[:2] / f"{name}.npy"
-
-    def _name(self, image: np.ndarray) -> str:
-        """Return an image's digest. SHA-256 is slow on many CPUs, so known ones are looked up."""
-        content = image.tobytes()
-        known_as = (image.shape, hash(content))  # 64 bits, with another salt in each process
-        if known_as not in self._names:
+    def _name(self, view: Hashable, images: Tensor, row: int) -> str:
+        """Return the digest of an image's pixels, which are read only if its key is new."""
+        if view not in self._names:
             if len(self._names) >= MAX_KNOWN_IMAGES:
                 self._names.clear()
+            image = images[row].detach().movedim(0, -1).float().contiguous().cpu().numpy()
             digest = hashlib.sha256(str(image.shape).encode())
-            digest.update(content)
-            self._names[known_as] = digest.hexdigest()[:32]
-        return self._names[known_as]
+            digest.update(image.data)
+            self._names[view] = digest.hexdigest()[:32]
+        return self._names[view]
 
     def _write(self, file: Path, features: Tensor) -> None:
         if not self.writable:

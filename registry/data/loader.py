@@ -26,6 +26,7 @@ from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 from registry.build import build
 from registry.config.sections import Data
 from registry.contract import Batch
+from registry.data.deferred_images import DeferredImages, identify_rows
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
 
@@ -199,7 +200,11 @@ def select_extra(item: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def to_batch(
-    arrays: Mapping[str, Any], device: torch.device, transforms: Sequence[Any] = ()
+    arrays: Mapping[str, Any],
+    device: torch.device,
+    transforms: Sequence[Any] = (),
+    *,
+    defers: bool = False,
 ) -> Batch:
     """Move a collated batch to the device and make a :class:`Batch` of it.
 
@@ -209,6 +214,7 @@ def to_batch(
             into ``extra``.
         device: where the batch goes.
         transforms: applied in order, each (Batch, per-item seeds (B,) on the CPU) -> Batch.
+        defers: on a CPU, compute the pixels of an image only if something reads them.
     """
     values: dict[str, Any] = {}
     dtype = torch.get_default_dtype()
@@ -220,8 +226,7 @@ def to_batch(
             value = value.to(device, non_blocking=torch.device(device).type == "cuda")
         if key in IMAGE_KEYS:
             value = _with_three_channels(value, is_clip=key == "frames")
-            # NHWC in memory viewed as NCHW: channels-last without a copy
-            value = value.movedim(-1, -3).to(dtype) / 255
+            value = _to_images(value, dtype, defers)
         elif key == "flow":
             value = value.movedim(-1, -3).to(dtype)
         elif key == "mask":
@@ -231,7 +236,7 @@ def to_batch(
         values[key] = value
     seeds = values.pop("seed", None)
     values.setdefault("driving", values.get("target"))
-    if arrays.keys() >= {"source", "target"} and torch.equal(arrays["source"], arrays["target"]):
+    if arrays.keys() >= {"source", "target"} and _are_equal(arrays["source"], arrays["target"]):
         values["source"] = values["target"]  # so that transforms process the image only once
     batch_fields = Batch.__dataclass_fields__
     extra = {key: values.pop(key) for key in list(values) if key not in batch_fields}
@@ -241,6 +246,22 @@ def to_batch(
         if seeds is not None and transform.copies > 1:  # each copy gets a seed of its own
             seeds = torch.cat([seeds + copy for copy in range(transform.copies)])
     return batch
+
+
+def _are_equal(first: Tensor, second: Tensor) -> bool:
+    if first.is_cpu and first.dtype == second.dtype == torch.uint8:
+        return np.array_equal(first.numpy(), second.numpy())  # ten times as fast as torch
+    return torch.equal(first, second)
+
+
+def _to_images(stored: Tensor, dtype: torch.dtype, defers: bool) -> Tensor:
+    """Return images (..., H, W, 3) from 0 to 255 as (..., 3, H, W) from 0 to 1."""
+    images = stored.movedim(-1, -3)  # NHWC in memory viewed as NCHW: channels-last without a copy
+    if not (defers and stored.is_cpu and stored.ndim == 4):
+        return images.to(dtype) / 255
+    return DeferredImages(
+        images.shape, dtype, lambda: images.to(dtype) / 255, lambda: identify_rows(stored)
+    )
 
 
 def _with_three_channels(images: Tensor, is_clip: bool) -> Tensor:

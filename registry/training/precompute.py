@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
+from collections.abc import Hashable
 from typing import Any
 
 import torch
-from torch import Tensor
 from torch import distributed as dist
 
 from registry._compat.configs import with_first_names
 from registry._compat.members import call_optional
+from registry.data.deferred_images import identify_images
 from registry.data.loader import RunCache, collate, to_batch, training_items
 from registry.field_checks import adds_source_landmarks
 from registry.io import checkpoint
@@ -69,26 +69,18 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     reads_source = hasattr(pipeline, "reconstruct") or adds_source_landmarks(pipeline, losses)
     reads_source = reads_source or "source_landmarks" in pipeline.fills
     pipeline.eval()
-    seen: set[bytes] = set()
+    seen: set[Hashable] = set()
     with progress_bar(len(indices), "features of data.train", "items") as progress, torch.no_grad():
         for start in range(0, len(indices), batch_size):
             chunk = indices[start : start + batch_size]
-            batch = to_batch(collate([items[i] for i in chunk]), device, job.module.transforms)
+            arrays = collate([items[i] for i in chunk])
+            batch = to_batch(arrays, device, job.module.transforms, defers=job.module.defers_pixels)
             source = batch.source if reads_source else None
             views = [x for x in (source, batch.driving, batch.warped) if x is not None]
             for images in views:
-                if len(new := _select_unseen(images, seen)):
-                    pipeline.predict(new)
+                if not seen.issuperset(keys := identify_images(images)):  # pairs share frames
+                    seen.update(keys)
+                    pipeline.predict(images)
             if rank == 0:
                 progress.update(len(chunk))
     pipeline.train(was_training)
-
-
-def _select_unseen(images: Tensor, seen: set[bytes]) -> Tensor:
-    """Return the images whose digests are not in ``seen``, and add these; pairs share frames."""
-    rows = []
-    for row, image in enumerate(images.float().cpu().numpy()):
-        if (digest := hashlib.sha256(image.tobytes()).digest()) not in seen:
-            seen.add(digest)
-            rows.append(row)
-    return images[rows]

@@ -18,7 +18,7 @@ from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
 from registry.data import out_of_distribution
 from registry.data.digests import check_training_data
-from registry.data.feature_cache import use_feature_cache
+from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError
@@ -249,6 +249,11 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     train_dataset = job.datasets("train")
     with use_feature_cache(job.feature_cache):
         prepare_training_data(job, rank, world_size)
+    # images that are augmented anew every time would only fill the disk
+    cache = job.feature_cache if job.data.views else None
+    job.module.defers_pixels = bool(cache and cache.stores(device)) and not settings.compile
+    cleanup.enter_context(job.feature_cache.keep_in_memory(memory_budget() if cache else 0))
+    with use_feature_cache(cache):
         fill_feature_cache(job, rank, world_size)
     if settings.fsdp and world_size > 1:
         job.shard()
@@ -271,8 +276,6 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
         save_config(cfg, work_dir)
     cleanup.push(lambda _, error, __: job.dashboards.close(_exit_status(error)))
     job.dashboards.start(runner.cfg, resuming=has_checkpoint)
-    # images that are augmented anew every time would only fill the disk
-    cache = job.feature_cache if job.data.views else None
     with use_feature_cache(cache), use_cudnn_benchmark(settings.cudnn_benchmark):
         runner.train()
     job.datasets.replace("train", train_dataset)  # its images are checked for leaks, and drawn

@@ -46,7 +46,10 @@ class TrainModule(BaseModel):  # type: ignore[misc]
     Attributes:
         notes: a warning for each loss in which a network has been frozen.
         pretrained: the parameters of the pretrained ones among these networks, by their warning.
+        defers_pixels: compute an image only if something reads it; cached features do not.
     """
+
+    defers_pixels = False
 
     def __init__(
         self,
@@ -75,7 +78,7 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         """
         device = next(self.pipeline.parameters()).device
         with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
-            batch: Batch = to_batch(arrays, device, self.transforms)
+            batch: Batch = to_batch(arrays, device, self.transforms, defers=self.defers_pixels)
         with self.rematerializer.forward(device.type) if self.rematerializer else nullcontext():
             pipeline: Any = self.pipeline
             outputs = pipeline(batch)

@@ -6,8 +6,11 @@ from types import SimpleNamespace
 import pytest
 import torch
 
+from registry import ConfigError, load_config
 from registry.build import build
-from registry.data.feature_cache import FeatureCache, use_feature_cache
+from registry.data.feature_cache import FeatureCache, FrozenLayer, memory_budget, use_feature_cache
+from registry.training.runner import train
+from tests.support.tiny import discovery
 from tests.support.tiny.discovery import BACKBONE
 
 IMAGES = torch.rand(3, 3, 8, 8, generator=torch.Generator().manual_seed(0))
@@ -119,3 +122,52 @@ def test_one_cache_tells_apart_images_that_differ_in_one_value_or_in_their_shape
     changed[:, 0, 0, 0] = 0
     for images in IMAGES, changed, torch.ones(1, 3, 4, 8), torch.ones(1, 3, 8, 4), IMAGES:
         assert torch.equal(cache(lambda batch: batch, KEY, images), images.half().float())
+
+
+def test_memory_holds_what_the_last_layer_gives_up_to_its_budget():
+    projected = []
+
+    def project(features):
+        projected.append(features)
+        return features.sum(dim=-1, keepdim=True)
+
+    cache = FeatureCache(lambda: 3, lambda _: None)
+    expected = (IMAGES / 3).half().float().sum(dim=1, keepdim=True)
+    with cache.keep_in_memory(2 * 8 * 8 * 4):  # two images
+        for _ in range(3):
+            result = cache(lambda x: x / 3, KEY, IMAGES, FrozenLayer(project, "first"))
+            torch.testing.assert_close(result, expected)
+        assert len(projected) == 3 + 1 + 1
+        other = cache(lambda x: x / 3, KEY, IMAGES, FrozenLayer(torch.neg, "second"))
+        assert torch.equal(other, -(IMAGES / 3).half().float())
+    cache(lambda x: x / 3, KEY, IMAGES, FrozenLayer(project, "first"))
+    assert len(projected) == 5 + 3
+
+
+def test_a_head_never_gets_the_projection_of_its_earlier_weights():
+    head = build(dict(type="encoders/feature_head", encoder=BACKBONE, num_landmarks=2, features=4))
+    cache = FeatureCache(lambda: 3, lambda _: None)
+    with use_feature_cache(cache), cache.keep_in_memory(10**6):
+        before = head(IMAGES).features
+        head.weight.mul_(2)
+        torch.testing.assert_close(head(IMAGES).features, 2 * before)
+
+
+def test_a_budget_that_is_no_number_is_refused(monkeypatch):
+    monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_MEMORY_MB", "2GB")
+    with pytest.raises(ConfigError, match="whole number of megabytes, not '2GB'"):
+        memory_budget()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("checkpointing", [False, True])
+def test_a_run_is_the_same_wherever_its_features_are_kept(checkpointing, tmp_path, monkeypatch):
+    photographs = discovery.write_photographs(tmp_path / "images", range(8))
+    short = {"train.iterations": 3, "train.panels_every": 0, "train.checkpointing": checkpointing}
+    cfg = load_config("discovery_frames", discovery.options(photographs, **short))
+    weights = []
+    for name, value in (("MEMORY_MB", "1"), ("MEMORY_MB", "0"), ("CACHE", "off")):
+        monkeypatch.setenv(f"KEYPOINT_ZOO_FEATURE_{name}", value)
+        weights.append(train(cfg, tmp_path / value).module.state_dict())
+    for other in weights[1:]:
+        torch.testing.assert_close(other, weights[0], rtol=0, atol=0)
