@@ -17,7 +17,11 @@ def describe_failure(draft: Draft, before: Mapping[str, Any]) -> list[str]:
     if not draft.failure:
         return []
     former = {path: get_node(before, f"{path}.type") for path in sorted(draft.new)}
-    replaced = [f"{path}{REPLACES}{name}" for path, name in former.items() if name]
+    replaced = [
+        f"{path}{REPLACES}{name}"
+        for path, name in former.items()
+        if name and name != get_node(draft.cfg, f"{path}.type")
+    ]
     return [*replaced, f"{STOPPED}{draft.failure}"]
 
 

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from components.data.media.video_writer import write_video
-from registry import ConfigError, load_config
+from registry import load_config
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
@@ -79,8 +79,8 @@ def test_a_released_run_serves_train_init(tmp_path, monkeypatch):
     (folder / "config.json").write_text(
         json.dumps(load_config(released, {"losses.perceptual.weight": 2}))
     )
-    with pytest.raises(ConfigError, match="trained with a different losses"):
-        untrained()
+    ((_, own_folder, _),) = untrained()
+    assert own_folder.name.startswith(f"{folder.name}-")
 
 
 def test_bkind_with_random_weights_has_the_released_loss():

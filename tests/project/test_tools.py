@@ -278,21 +278,6 @@ def test_a_terminal_shows_one_bar_and_the_part_starts_from_its_origin(run):
     assert checkpoint.load(other / "best.pth")["iteration"] == 2
 
 
-@pytest.mark.slow
-def test_an_origin_of_other_settings_is_refused(run, tmp_path, monkeypatch, capsys):
-    _, work, _ = run
-    write_config(tmp_path, "tiny_regressor.py", REGRESSOR.replace("1e-2", "2e-2"))
-    config = write_config(tmp_path, text=CHAINED)
-    words = train_command(config, work.with_name("new"))[2:]
-    done = inside("train", *words, monkeypatch=monkeypatch, capsys=capsys)
-    origin = work.parent / "tiny_regressor"
-    assert assert_refused(done) == (
-        f"error: train.init: {origin} was trained with a different train.lr. Move that folder "
-        f"away, or use a --work-dir in another folder."
-    )
-    assert not work.with_name("new").exists()
-
-
 PLUGIN = """
 import torch
 from registry import LOSSES

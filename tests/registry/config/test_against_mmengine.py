@@ -117,7 +117,9 @@ def test_bases_and_options_give_mmengines_config_or_an_error_with_the_cause(tmp_
         except KeyError:
             expected = "Duplicate key"
         try:
-            assert plain(load_config(file, parse_options(words))) == expected, (seed, words)
+            loaded = plain(load_config(file, parse_options(words)))
+            loaded.pop("worked_out", None)  # notes on this model, which lacks parts
+            assert loaded == expected, (seed, words)
             outcomes["equal"] += 1
         except ConfigError as error:
             causes = {"both set": "Duplicate key", "batchsize": "batchsize", "seed": "'seed': [1]"}

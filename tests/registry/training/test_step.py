@@ -131,7 +131,7 @@ def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
     settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
     pipeline = SimpleNamespace(pipeline=None)
     job = SimpleNamespace(settings=settings, module=pipeline, work_dir=tmp_path, sharded=False)
-    job.cfg, job.runner_settings, job.progress = {}, {}, None
+    job.cfg, job.runner_settings, job.progress = {}, {"find_unused_parameters": True}, None
     optimizer = torch.optim.SGD([torch.zeros(1)])
     made = mmengine_runner.make_runner(job, optimizer, loader=[], hooks=[], world_size=2)
     assert made.launcher == "pytorch"

@@ -6,7 +6,6 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from registry.framing import has_details, summarize
 from zoo.catalog.overview import TASK_VERBS
 from zoo.formatting import format_number
 from zoo.models.publishing.model_card.markdown import (
@@ -98,6 +97,8 @@ def render_landmarks(keypoints: Mapping[str, Any]) -> str:
 
 def render_coordinates(config: Mapping[str, Any]) -> str:
     """Return how images are prepared, and the coordinates of the points."""
+    from registry.framing import has_details, summarize  # registry loads mmengine
+
     images, points = config["preprocess"], config["coordinates"]
     size = images["image_size"]
     items = {
