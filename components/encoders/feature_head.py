@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import partial
-from typing import cast
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -119,12 +119,13 @@ class FeatureHead(nn.Module):
         """Return the projected features and the foreground's logit, (B, D + 1, h, w)."""
         project = partial(F.linear, weight=self.weight, bias=self.bias)
         # a subclass or a hook may change what the backbone gives
-        is_plain = type(self.encoder) is Pretrained and not self.encoder._forward_hooks
+        encoder: Any = self.encoder
+        is_plain = type(encoder) is Pretrained and not encoder._forward_hooks
         is_fixed = not (self.weight.requires_grad or self.bias.requires_grad)
         if not (is_plain and is_fixed) or is_traced() or active_feature_cache() is None:
             return project(self._patches(image)).movedim(-1, 1)
         key = tuple((each.data_ptr(), each._version) for each in (self.weight, self.bias))
-        return cast(Pretrained, self.encoder)._frozen_features(image, FrozenLayer(project, key))
+        return encoder._frozen_features(image, FrozenLayer(project, key))
 
     def _patches(self, image: Tensor) -> Tensor:
         maps: Tensor = need(as_encoding(self.encoder(image)), "maps")

@@ -141,12 +141,9 @@ def _iter_tensors(module: nn.Module) -> Iterator[Tensor]:
     pending = [module]
     while pending:
         module = pending.pop()
-        pending += filter(_is_present, module._modules.values())
-        yield from filter(_is_present, (*module._parameters.values(), *module._buffers.values()))
-
-
-def _is_present(value: Any) -> bool:
-    return value is not None
+        pending += [child for child in module._modules.values() if child is not None]
+        tensors = (*module._parameters.values(), *module._buffers.values())
+        yield from (tensor for tensor in tensors if tensor is not None)
 
 
 def _apply(layer: FrozenLayer | None, maps: Tensor) -> Tensor:
