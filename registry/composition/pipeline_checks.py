@@ -67,10 +67,15 @@ def describe_model(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> lis
     return notes
 
 
+def has_default_infer(pipeline: Any) -> bool:
+    """Return whether a pipeline has the ``infer`` of ``BasePipeline``, which calls ``forward``."""
+    owner = next((cls for cls in type(pipeline).__mro__ if "infer" in vars(cls)), object)
+    return "_infer_clip" in vars(owner)
+
+
 def _describe_seen_states(pipeline: Any, cfg: Mapping[str, Any]) -> Iterator[str]:
     """Warn of metrics of forecast states, which the default ``infer`` takes from ``forward``."""
-    owner = next((cls for cls in type(pipeline).__mro__ if "infer" in vars(cls)), None)
-    if not (owner and "_infer_clip" in vars(owner) and hasattr(pipeline, "forecast")):
+    if not (has_default_infer(pipeline) and hasattr(pipeline, "forecast")):
         return
     for name, node in (get_node(cfg, "evaluate.metrics") or {}).items():
         if "states" in getattr(resolve(node["type"], name), "reads", ()):

@@ -11,6 +11,7 @@ import torch
 from registry._compat.built_in_bases import find_later_fills, may_predate_base_pipeline
 from registry._compat.members import find_method
 from registry.build import build, get_slots
+from registry.composition.pipeline_checks import has_default_infer
 from registry.contract import Batch, CriticScores, Outputs, has_field
 from registry.field_checks import UNDECLARED
 from registry.protocols import Critic, Prior
@@ -101,7 +102,10 @@ def _check_loaded(pipeline: Any, batch: Batch) -> None:
             f for f in sorted(pipeline.infers) if not has_field(outputs, f.partition(".")[0])
         ]
         require(not lacking, f"infer does not fill {lacking}, which 'infers' names")
-        is_repeatable = tensors_equal(outputs, pipeline.infer(plain))
+        if has_default_infer(pipeline):  # its forward may draw noise, which verify seeds
+            is_repeatable = tensors_equal(pipeline.predict(images), pipeline.predict(images))
+        else:
+            is_repeatable = tensors_equal(outputs, pipeline.infer(plain))
         require(is_repeatable, "infer is random in evaluation mode, so no package can be verified")
     if (renderer := find_method(pipeline, "renderer", 1)) and not getattr(pipeline, "driver", None):
         render = renderer(images[:1])(pipeline.predict(images).landmarks).render

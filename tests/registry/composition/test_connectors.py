@@ -62,13 +62,13 @@ def test_a_connector_gives_each_part_the_shapes_that_forward_does(name):
 
 
 def test_only_shapes_are_computed_in_a_trial_of_parts():
-    images = torch.zeros(2, 3, 9, 12)
+    node = {"type": "encoders/light_unet", "num_landmarks": 5, "width": 4, "levels": 2}
     with without_trace():
-        layers = nn.Sequential(nn.Conv2d(3, 4, 3, stride=2), nn.ConvTranspose2d(4, 5, 2, stride=2))
-        assert layers(images).shape == (2, 5, 8, 10)
-        assert not layers[0].weight.any()
-        with pytest.raises(RuntimeError, match=r"input\[2, 2, 9, 12\] to have 3 channels"):
-            layers(images[:, :2])
+        built_in = build_to_fill(node, "model.encoder")
+        own = nn.Conv2d(3, 4, 3)
+    kernel = next(parameter for parameter in built_in.parameters() if parameter.ndim == 4)
+    assert not kernel.any()
+    assert own.weight.all()
 
 
 @pytest.mark.slow
