@@ -9,17 +9,36 @@ from itertools import pairwise
 from typing import Any
 
 COUNT = "done"
+SEEN = "_has_counted_by_itself"  # an attribute of a counter, once that is known
+
+
+def counts_by_itself(counter: Any, base: type) -> bool:
+    """Return whether a counter is known to add to ``done`` in a method of its own.
+
+    Another method than ``forward`` may be called at any time, so its code decides. A ``forward``
+    with such code must have been seen to count, or have a count from before this process.
+    """
+    methods = _find_counting_methods(type(counter), base)
+    if methods != {"forward"}:
+        return bool(methods)
+    if SEEN not in vars(counter) and counter.done:
+        vars(counter)[SEEN] = True
+    return bool(vars(counter).get(SEEN))
+
+
+def note_call(counter: Any, base: type, count_before: Any) -> None:
+    """Remember whether the first call of a ``forward`` with code that counts has done so."""
+    if SEEN not in vars(counter) and _find_counting_methods(type(counter), base):
+        vars(counter)[SEEN] = bool(counter.done != count_before)
 
 
 @cache
-def counts_by_itself(cls: type, base: type) -> bool:
-    """Return whether a class has ``done += ...`` or ``done.add_(...)`` in a method of its own.
-
-    Watching a call cannot tell that, since a method may count at any time, or only sometimes.
-    """
+def _find_counting_methods(cls: type, base: type) -> set[str]:
+    """Return the names of a class's methods that have ``done += ...`` or ``done.add_(...)``."""
     own_classes = (each for each in cls.__mro__ if each not in base.__mro__)
     members = (member for each in own_classes for member in vars(each).values())
-    return any(_adds_to_count(inspect.unwrap(each)) for each in filter(inspect.isfunction, members))
+    functions = map(inspect.unwrap, filter(inspect.isfunction, members))
+    return {function.__name__ for function in functions if _adds_to_count(function)}
 
 
 def _adds_to_count(function: Any) -> bool:
