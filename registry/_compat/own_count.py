@@ -18,7 +18,7 @@ def counts_by_itself(counter: Any, base: type) -> bool:
     Another method than ``forward`` may be called at any time, so its code decides. A ``forward``
     with such code must have been seen to count, or have a count from before this process.
     """
-    methods = _find_counting_methods(type(counter), base)
+    methods = _find_counting_methods(counter.__class__, base)
     if methods != {"forward"}:
         return bool(methods)
     if SEEN not in vars(counter) and counter.done:
@@ -28,7 +28,7 @@ def counts_by_itself(counter: Any, base: type) -> bool:
 
 def note_call(counter: Any, base: type, count_before: Any) -> None:
     """Remember whether the first call of a ``forward`` with code that counts has done so."""
-    if SEEN not in vars(counter) and _find_counting_methods(type(counter), base):
+    if SEEN not in vars(counter) and _find_counting_methods(counter.__class__, base):
         vars(counter)[SEEN] = bool(counter.done != count_before)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from registry._compat.own_count import counts_by_itself
+from registry._compat.own_count import counts_by_itself, note_call
 from registry.typecheck import is_shipped
 
 
@@ -31,12 +31,13 @@ class StepCounter(nn.Module):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         cls: type = type(self)
         is_built_in = is_shipped(cls)  # these count by themselves
-        if not self.training or is_built_in or counts_by_itself(cls, StepCounter):
+        if not self.training or is_built_in or counts_by_itself(self, StepCounter):
             return super().__call__(*args, **kwargs)
         count = self.done
         self.done = count.clone()  # the backward pass may need the value that forward saw
         try:
             result = super().__call__(*args, **kwargs)
+            note_call(self, StepCounter, count)
             count.copy_(torch.where(self.done == count, count + 1, self.done))
         finally:
             self.done = count
