@@ -88,6 +88,7 @@ class Grey(Plain):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:evaluate.metrics.states scores the states of forward")
 def test_a_forecaster_is_scored_on_its_forecast_beside_the_last_frame(configure, tmp_path):
     cfg = configure(Grey)
     clips = dict(type="datasets/clips", length=4, frame_dataset=PUPPETS)
