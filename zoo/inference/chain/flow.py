@@ -26,6 +26,10 @@ from zoo.recordings.frame import Array, Frame
 # In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
 MARGIN, MAX_VIEW = 0.25, 4
 SURE_SCORE = 0.75  # a point with this score in both keyframes must arrive
+# Factors of ``max_flow_error`` for a person's joints, and for the sure ones. Near a keyframe a miss
+# costs little, and the networks' own errors would call for most frames.
+SHORT_SPAN = 4  # frames
+SHORT_TOLERANCES, LONG_TOLERANCES = (1.5, 3.0), (1.0, 1.5)
 SCORE_EXPONENT = 3  # how strongly a carried point follows the surer of its two keyframes
 
 
@@ -98,12 +102,16 @@ def _carry(
     ends = np.stack((ends[0], ends[1, order]))
     end = end[order]
     backward = backward[:, order]
-    arrives = _arrival_errors(forward, backward) <= max_error  # false for a lost point
+    errors = _arrival_errors(forward, backward)
+    is_short = len(frames) - 1 <= SHORT_SPAN
+    tolerance, sure_tolerance = SHORT_TOLERANCES if pairs and is_short else LONG_TOLERANCES
+    arrives = errors <= tolerance * max_error  # false for a lost point
     # A hidden point has no place to arrive at, so each counts by its score.
     weights = np.nan_to_num(ends[..., 2].min(axis=0), nan=1.0)
     if weights[~arrives].sum() > thresholds.max_flow_misses * weights.sum():
         return None
-    if pairs and (ends[:, ~arrives, 2].min(axis=0) >= SURE_SCORE).any():
+    is_sure = ends[..., 2].min(axis=0) >= SURE_SCORE
+    if pairs and not (errors[is_sure] <= sure_tolerance * max_error).all():
         return None
     share = np.linspace(0, 1, len(frames))[:, None, None]
     line = start + share * (end - start)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache
+from itertools import islice
 
 import numpy as np
 
@@ -15,25 +16,53 @@ from zoo.inference.chain.pose import PoseEstimator
 from zoo.recordings.frame import Frame
 
 NUM_ZOOM_FRAMES = 6  # of a recording, on which the zooms are tried
+MAX_SURE_ZOOM = 1.5  # or its inverse; the detector measures sizes well within this factor
 
 
 class _Scorer:
-    """Scores zooms on some frames. A crop that several zooms propose is estimated only once."""
+    """Scores zooms on some frames. A crop that several zooms propose is estimated only once.
+
+    Attributes:
+        count: how many frames make a score. It is the better half, since the animal may be absent.
+        best_scores: of each frame, at any zoom so far.
+    """
 
     def __init__(self, detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]) -> None:
         self._detection, self._pose, self._frames = detection, pose, frames
         self._known: list[list[tuple[Detections, float]]] = [[] for _ in frames]
         self.detect = cache(lambda zoom: detection.detect(frames, zoom))
+        self.count = (len(frames) + 1) // 2
+        self.best_scores = [0.0] * len(frames)
 
     def __call__(self, zoom: float) -> float:
         """Return how clearly the frames show an animal at a zoom, from 0 to 1."""
-        best, high = [0.0] * len(self._frames), self._detection.thresholds.high_instance_score
-        for t, found in enumerate(self.detect(zoom)):
-            for row, score in enumerate(found.scores[:2].tolist()):
-                if (shown := min(score / high, 1)) > best[t]:
-                    best[t] = max(best[t], shown * self._mean_score(t, found[[row]]))
-        count = (len(best) + 1) // 2  # the better half, since the animal may be absent
-        return float(sum(sorted(best, reverse=True)[:count])) / count
+        scores = [self._score_frame(t, found) for t, found in enumerate(self.detect(zoom))]
+        return float(sum(sorted(scores, reverse=True)[: self.count])) / self.count
+
+    def is_clear(self, zoom: float, needed: float) -> bool:
+        """Return whether enough frames have a score; it estimates only the poses that this takes."""
+        found = self.detect(zoom)
+        surest_first = np.argsort([-each.scores.max(initial=0) for each in found], kind="stable")
+        clear = (t for t in surest_first if self._score_frame(t, found[t], needed) >= needed)
+        return len(list(islice(clear, self.count))) == self.count
+
+    def measure(self, zoom: float) -> float | None:
+        """Return the zoom that the crops at another one have; None if nothing is detected."""
+        crop_sides = self._detection.detector.crop_sides
+        sides = [each.sides[0] for each in self.detect(zoom) if len(each)]
+        if not crop_sides or not sides:
+            return None
+        return round(float(np.median(sides) / crop_sides[1]), 2)
+
+    def _score_frame(self, t: int, found: Detections, needed: float | None = None) -> float:
+        """Return the score of a frame's best crop, or only enough to compare it with ``needed``."""
+        best = 0.0
+        for row, score in enumerate(found.scores[:2].tolist()):
+            shown = min(score / self._detection.thresholds.high_instance_score, 1)
+            if shown > best and (needed is None or best < needed <= shown):
+                best = max(best, shown * self._mean_score(t, found[[row]]))
+        self.best_scores[t] = max(self.best_scores[t], best)
+        return best
 
     def _mean_score(self, t: int, crop: Detections) -> float:
         for other, score in self._known[t]:
@@ -54,11 +83,40 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
     if not frames or not (expected := detection.min_mean_score):
         return 1.0
     scorer = _Scorer(detection, pose, frames)
+    if (zoom := _measure_clear_frames(detection, scorer)) is not None:
+        return zoom
+    zoom = _compare_zooms(detection, scorer)
+    shown = [frame for frame, score in zip(frames, scorer.best_scores) if score >= expected]
+    if 0 < len(shown) < scorer.count:
+        # The animal is mostly absent, and the empty frames would choose the size of some object.
+        return _compare_zooms(detection, _Scorer(detection, pose, shown))
+    return zoom
+
+
+def _measure_clear_frames(detection: TopDown, scorer: _Scorer) -> float | None:
+    """Return the zoom that a detector for any size measures; None if that is in doubt."""
+    needed = detection.thresholds.clear_zoom_score
+    if needed > 1 or not detection.detector.any_size or not (zoom := scorer.measure(1.0)):
+        return None
+    high = detection.thresholds.high_instance_score
+    num_sure = sum(each.scores.max(initial=0) >= high for each in scorer.detect(1.0))
+    is_sure = num_sure >= scorer.count and 1 / MAX_SURE_ZOOM <= zoom <= MAX_SURE_ZOOM
+    # The detector is also sure of parts of a large subject, but these have no whole pose.
+    if is_sure and scorer.is_clear(1.0, detection.min_mean_score):
+        return zoom
+    if not scorer.is_clear(1.0, needed) and scorer.is_clear(zoom, needed):
+        return zoom
+    return None
+
+
+def _compare_zooms(detection: TopDown, scorer: _Scorer) -> float:
+    """Return the zoom with the best score, if that is clearly better than none."""
 
     def rate(zoom: float) -> tuple[float, float]:
         return scorer(zoom), zoom
 
     thresholds, any_size = detection.thresholds, detection.detector.any_size
+    expected = detection.min_mean_score
     unzoomed, _ = rate(1.0)
     if unzoomed >= expected and not any_size:
         # At a near zoom most frames still score well, and only some points are wrong.
@@ -72,11 +130,10 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
     gain = 1 if any_size else thresholds.min_zoom_gain
     if best_score <= max(gain * unzoomed, min_score):
         best_score, zoom = unzoomed, 1.0
-    crop_sides = detection.detector.crop_sides if any_size else None
-    if crop_sides and (sides := [each.sides[0] for each in scorer.detect(zoom) if len(each)]):
-        # Several zooms score alike, and the detector is surest in their middle.
-        score, measured = rate(round(float(np.median(sides) / crop_sides[1]), 2))
-        return measured if score >= thresholds.measured_zoom_ratio * best_score else zoom
+    # Several zooms score alike, and the detector is surest in their middle.
+    measured = scorer.measure(zoom) if any_size else None
+    if measured is not None and scorer(measured) >= thresholds.measured_zoom_ratio * best_score:
+        return measured
     return zoom
 
 
