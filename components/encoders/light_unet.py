@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-import torch
 from torch import Tensor, nn
 
-from components.layers.networks.int8_unet import Int8UNet
 from components.layers.networks.light_unet import LightUNet as Net
-from components.ops.image.probe_image import make_probe_image, relative_error
 from registry.contract import Encoding
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
-from registry.runtime.precision import INT8, with_forward
-
-MAX_LOGIT_ERROR = 0.15  # relative; more means that the batch statistics do not describe the maps
 
 
 @ENCODERS.register_module("encoders/light_unet")
@@ -43,22 +37,6 @@ class LightUNet(nn.Module):
         logits, features = self.net(2 * image - 1)
         return Encoding(maps=logits, features=features)
 
-    @torch.no_grad()
     def in_precision(self, precision: str) -> nn.Module | None:
-        """Return a copy for inference in int8; None for bfloat16, or if int8 does not suit it."""
-        if precision != INT8 or type(self) is not LightUNet:
-            return None
-        quantized = Int8UNet(self.net)
-        side = 2 ** (len(self.net.down) + 3)
-        probe = make_probe_image((side, side))
-        if not relative_error(quantized(probe)[0], self.net(2 * probe - 1)[0]) <= MAX_LOGIT_ERROR:
-            return None
-
-        @torch.no_grad()
-        def forward(image: Tensor) -> Encoding:
-            logits, features, is_clipped = quantized(image)
-            if is_clipped.any():
-                logits[is_clipped], features[is_clipped] = self.net(2 * image[is_clipped] - 1)
-            return Encoding(maps=logits, features=features)
-
-        return with_forward(self, forward)
+        """Return None, since layers this narrow run about as fast in float32 in ONNX Runtime."""
+        return None

@@ -54,6 +54,8 @@ class PretrainedUNet(BackboneEncoder):
 
     fills: Ports = (Port("maps", channels="num_landmarks"), "features")
 
+    _is_cached = False  # training runs it in float32, even if it is frozen
+
     def __init__(
         self,
         *,

@@ -2,11 +2,11 @@
 
 An entry is one file, ``FOLDER/NETWORK/xx/IMAGE.npy`` in float16, named by the hashes of the
 network's weights and of the image as the network receives it, after any augmentation. NETWORK ends
-with the precision of the computation, such as ``-int8``, unless that is float32. An entry is
-therefore valid for every dataset and config, and an interrupted run keeps what it has computed. The
-folder is ``KEYPOINT_ZOO_FEATURE_CACHE``, by default ``~/.cache/keypoint-zoo/features``; it can be
-deleted at any time. A checksum follows the array in each file, and an entry that does not match it
-is computed again.
+with the precision of the computation and a digest of the installation, such as ``-int8-3f2a90c1``,
+unless that is float32. An entry is therefore valid for every dataset and config, and an interrupted
+run keeps what it has computed. The folder is ``KEYPOINT_ZOO_FEATURE_CACHE``, by default
+``~/.cache/keypoint-zoo/features``; it can be deleted at any time. A checksum follows the array in
+each file, and an entry that does not match it is computed again.
 
 While it trains, a run also keeps in memory what its last frozen layer gives for each image, until
 ``KEYPOINT_ZOO_FEATURE_MEMORY_MB`` are full. It finds both kinds of entry by the keys of
@@ -38,7 +38,7 @@ from registry._compat.pickles import fills_old_pickles
 from registry.data.deferred_images import identify_images
 from registry.errors import ConfigError, format_error
 from registry.io.atomic import atomic_write
-from registry.runtime.precision import EXACT
+from registry.runtime.precision import EXACT, installation_tag
 from registry.runtime.progress import write_line
 
 CHECKSUM_BYTES = 4
@@ -205,7 +205,9 @@ class FeatureCache:
         rows: Mapping[Hashable, int],
     ) -> Iterator[tuple[Hashable, Tensor]]:
         """Yield key and features (h, w, C) of some rows of a batch, read or else computed."""
-        folder = key[:16] if self.precision == EXACT else f"{key[:16]}-{self.precision}"
+        folder = key[:16]
+        if self.precision != EXACT:
+            folder += f"-{self.precision}-{installation_tag()}"
         missing = {}
         for view, row in rows.items():
             name = self._name(view, images, row)

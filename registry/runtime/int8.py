@@ -2,6 +2,8 @@
 
 These operators take plain integer tensors, unlike the deprecated ones of ``torch.ao``. A layer is
 converted in milliseconds and without calibration images, so nothing is stored on the disk.
+Results repeat only on one installation: other CPUs and versions of torch round differently, which
+changes the features of a deep network by several per cent.
 """
 
 from __future__ import annotations
@@ -12,7 +14,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-MAX_ACTIVATION = 255
 NUM_STEPS = 254  # of a range; the last value is spare, since its zero point is rounded
 INTEGER_OFFSET = 1.5 * 2**23  # added to a float32, it rounds that into the lowest bits
 MAX_WEIGHT = 127
@@ -26,7 +27,7 @@ def quantize_weight(weight: Tensor) -> tuple[Tensor, Tensor]:
     """Return a weight (D, C, ...) in int8, and the scale (D,) of each output channel.
 
     Without VNNI, a CPU adds the products of two neighbouring input channels in 16 bits. So their
-    sum must fit into int8 too. All CPUs get the same weights, so that they agree in their results.
+    sum must fit into int8 too. CPUs with VNNI get the same weights.
     """
     weight = weight.detach()
     largest = weight.flatten(1).abs().amax(dim=1)
@@ -62,19 +63,15 @@ class Int8Conv:
     Args:
         weight, bias: (D, C, k, k) and (D,), in float32.
         like: gives stride, padding and dilation; None for those of a linear layer.
-        relu: return uint8, rounded and clipped to its range, instead of float32.
     """
 
-    def __init__(
-        self, weight: Tensor, bias: Tensor | None, like: nn.Conv2d | None = None, relu: bool = False
-    ) -> None:
+    def __init__(self, weight: Tensor, bias: Tensor | None, like: nn.Conv2d | None = None) -> None:
         self.weight, self.scale = quantize_weight(weight)
         self.geometry = POINTWISE if like is None else (like.stride, like.padding, like.dilation, 1)
         self.packed: dict[Any, Tensor] = {}
         self.zero_points = torch.zeros_like(self.scale, dtype=torch.long)
         self.weight_sums = self.weight.flatten(1).sum(dim=1, dtype=torch.float32) * self.scale
         self.bias = torch.zeros_like(self.scale) if bias is None else bias.detach()
-        self.output = (None, "relu") if relu else (torch.float32, "none")
 
     def __call__(self, x: Tensor, step: float = 1.0, zero_point: int = 0) -> Tensor:
         """Convolve the maps ``step * (x - zero_point)``, (B, C, H, W) -> (B, D, h, w)."""
@@ -87,7 +84,7 @@ class Int8Conv:
             *(x.contiguous(memory_format=torch.channels_last), step, zero_point),
             *(self._pack(x.shape, zero_point), self.scale, self.zero_points, bias),
             *self.geometry,
-            *(1.0, 0, *self.output, [], ""),
+            *(1.0, 0, torch.float32, "none", [], ""),
         )
         return maps
 

@@ -20,6 +20,7 @@ from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import record_framing
+from registry.data.sample_images import sample_images
 from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
@@ -31,7 +32,7 @@ from registry.io import checkpoint, provenance
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
 from registry.runtime.memory_format import to_channels_last
-from registry.runtime.precision import EXACT, PRECISION_KEY, select_precision
+from registry.runtime.precision import EXACT, PRECISION_KEY, choose_precision, describe_precisions
 from registry.training import job_state
 from registry.training.dashboards import Dashboards
 from registry.training.dry_run import dry_run
@@ -65,7 +66,7 @@ class Job:
         framing: how the training frames are made; see :mod:`registry.framing`.
         left_out: one line for each score that is skipped for lack of data, with the reason.
         scored: whether any metric has data to be computed on.
-        init_notes: lines on the parts and layers that get no weights from ``train.init``.
+        init_notes: lines on what gets no weights from ``train.init``, and on the precisions.
         warnings: those of the trial step, for the log.
         lr_change_note: a line on how resuming changes the learning rate, if it does.
         progress: the hook that logs and prints progress.
@@ -153,7 +154,7 @@ class Job:
             loss_nodes=cfg.get("losses"),
         )
         to_channels_last(self.module)
-        self.feature_cache.precision = self._select_precision()
+        self._choose_precision()
         self.ema: AveragedModel | None = None
         if self.state is not None:
             job_state.check(self, self.state, str(resume))
@@ -163,16 +164,17 @@ class Job:
         """Alias of ``module``, for the hooks of plugins written against earlier releases."""
         return self.module
 
-    def _select_precision(self) -> str:
-        """Return the precision of the frozen backbones, which a resumed run keeps."""
-        has_backbone = any(
-            getattr(module, "frozen", False) is True and getattr(module, "in_precision", None)
-            for module in self.module.modules()
+    def _choose_precision(self) -> None:
+        plan = choose_precision(
+            self.module,
+            select_device(),
+            begun=None if self.state is None else self.state.get(PRECISION_KEY, EXACT),
+            sample=lambda count: sample_images(self.datasets("train"), count),
+            is_training=True,
+            is_sharded=self.settings.fsdp,
         )
-        if not has_backbone or self.settings.fsdp:  # a shard of a weight cannot be converted
-            return EXACT
-        begun = None if self.state is None else self.state.get(PRECISION_KEY, EXACT)
-        return select_precision(select_device(), begun)
+        self.feature_cache.precision = plan.precision
+        self.init_notes = [*self.init_notes, *describe_precisions(plan.networks)]
 
     def _count_images(self) -> int:
         """Return how many different images the run passes to a frozen backbone."""

@@ -148,6 +148,7 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     notice("importing torch ...", passing=True)
     from registry.runtime import shell
     from registry.runtime.device import use_device
+    from registry.runtime.precision import EXACT, describe_precisions
     from zoo.inference.predict import predict_to_files
 
     results, left_out = [], dict[str, Exception]()
@@ -169,6 +170,9 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
             if result.files:
                 notice(f"in other formats: {', '.join(map(str, result.files))}")
             results.append(result)
+    # A result in float32 is exact, so only --json tells its reasons.
+    for networks in dict.fromkeys(each.networks for each in results if each.precision != EXACT):
+        notice(*describe_precisions(networks))
     if overlays := [path for result in results for path in result.drawn]:
         more = f" and {len(overlays) - 1} more" if len(overlays) > 1 else ""
         notice(f"look at the points: {overlays[0]}{more}")

@@ -132,22 +132,25 @@ def fit(
                 )
         recipe = load_recipe(config, given)
         check_request(recipe, minutes, plan)
-        with claim_folder(out, owner="fit"), use_precision(settings.choose_precision(out)):
-            return _fit(recipe, data, out, labels, model, init, Request(minutes, plan, start))
+        with claim_folder(out, owner="fit"):
+            settings.check_folder(out)
+            labels, store = open_labelled(data, labels)
+            recipe.check()
+            request = Request(minutes, plan, start)
+            with use_precision(settings.settle_precision(out, recipe, store)):
+                return _fit(recipe, data, store, out, labels, model, init, request)
 
 
 def _fit(
     recipe: Recipe,
     data: str | Path,
+    store: FrameStore,
     out: Path,
     labels: str | Path | None,
     model: str | Path | None,
     init: str | Path | None,
     request: Request,
 ) -> FitResult:
-    settings.check_folder(out)
-    labels, store = open_labelled(data, labels)
-    recipe.check()
     initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)

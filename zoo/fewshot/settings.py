@@ -7,17 +7,26 @@ import json
 from pathlib import Path
 from typing import Any
 
-from torch import nn
+import torch
+from torch import Tensor, nn
 
 from components.data.landmark_cache import fingerprint
 from components.data.store.reader import STORE_FILE, FrameStore
+from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.io.downloads import MissingWeightsError
 from registry.runtime import shell
 from registry.runtime.device import select_device
-from registry.runtime.precision import EXACT, PRECISION_KEY, requested_precision, select_precision
+from registry.runtime.precision import (
+    EXACT,
+    PRECISION_KEY,
+    choose_precision,
+    describe_precisions,
+    requested_precision,
+    select_precision,
+)
 from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
@@ -122,10 +131,28 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     return has_backbone
 
 
-def choose_precision(out: Path) -> str:
-    """Return the precision of the frozen backbone: that in which a folder began, if it has."""
+def settle_precision(out: Path, recipe: Recipe, store: FrameStore) -> str:
+    """Return the precision of the frozen backbone, which all runs in a folder share."""
+    device = select_device()
     begun = _read(out).get(PRECISION_KEY, EXACT) if has_begun(out) else None
-    return select_precision(select_device(), begun)
+    has_backbone = (recipe.model.get(FEATURES) or {}).get("backbone") is not None
+    if begun is not None or not has_backbone:
+        return select_precision(device, begun)
+    try:
+        encoder = build_feature_encoder(recipe.configs[FEATURES])
+    except ConfigError:  # `begin` reports it, or goes on without a backbone
+        return select_precision(device)
+
+    def sample(count: int) -> list[Tensor]:
+        lengths = enumerate(store.lengths.tolist())
+        places = [(clip, t) for clip, length in lengths for t in evenly_spaced(length, count)]
+        images = (store.image(*places[index]) for index in evenly_spaced(len(places), count))
+        return [torch.from_numpy(image).movedim(-1, 0) / 255 for image in images]
+
+    plan = choose_precision(encoder, device, sample=sample, is_training=True)
+    for line in describe_precisions(plan.networks):
+        write_line(line)
+    return plan.precision
 
 
 def compares_bottlenecks(out: Path) -> bool:

@@ -23,7 +23,7 @@ from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
-from registry.runtime.precision import EXACT
+from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
 from zoo.inference.corrections import keep_corrections, read_swaps
 from zoo.inference.predictor import Predictor
@@ -68,6 +68,7 @@ class PredictionResult:
     summary: Path | None = None  # the table of all recordings in the folder, if there is one
     worst_region: str = ""  # that of the individual that is found least often, if it is ever absent
     precision: str = EXACT  # the lowest in which a network has computed
+    networks: tuple[NetworkPrecision, ...] = ()  # each one's name, precision and the reason
 
 
 def predict(
@@ -482,6 +483,7 @@ def _write_results(
         doubtful=len(tracks.doubtful),
         found=measure_found(tracks, is_counted),
         precision=prediction.precision,
+        networks=prediction.networks,
         worst_region=find_worst_region(tracks),
         filled=0 if tracks.filled is None else int(tracks.filled.sum()),
     )

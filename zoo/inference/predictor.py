@@ -10,20 +10,29 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import torch
+from torch import Tensor
 
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
+from components.data.media.grayscale import expand_gray
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
-from registry.runtime.precision import BFLOAT16, EXACT, list_precisions
+from registry.runtime.precision import (
+    EXACT,
+    NetworkPrecision,
+    PrecisionPlan,
+    choose_precision,
+    use_precision,
+)
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
-from zoo.inference.chain.backend import MIN_FRAMES, MIN_PASSES, lower_precision
+from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.cuts import CutFinder
-from zoo.inference.chain.detection import TopDown, WholeFrames
+from zoo.inference.chain.detection import Detection, TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator, video_options
@@ -40,6 +49,7 @@ from zoo.inference.search import Search, in_region, iter_estimates, with_shortcu
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.part import to_part
+from zoo.recordings.prepared import PreparedRecording
 from zoo.recordings.recording import Recording
 from zoo.results.tracks import Tracks
 
@@ -56,6 +66,7 @@ class Prediction:
     needs_labels: bool  # the mean score is below the model's `min_mean_score`
     is_proofread: bool = False  # the tracks follow the identities of an earlier, proofread result
     precision: str = EXACT  # the lowest in which a network has computed
+    networks: tuple[NetworkPrecision, ...] = ()  # the precision of each, with its reason
 
 
 class Predictor:
@@ -156,6 +167,10 @@ class Predictor:
         return build({"type": DEFAULT_TRACKER}, "tracker", "trackers")
 
     @property
+    def _device(self) -> torch.device:
+        return next(self.model.parameters()).device
+
+    @property
     def crop_scale(self) -> float | None:
         """Side of the training crops in lengths of their subject; None if it saw whole frames."""
         detector = self.model.ood_detector
@@ -169,7 +184,7 @@ class Predictor:
         look_ahead: bool = False,
         detect: bool = True,
         sample: Callable[[int], list[Frame]] | None = None,
-        precisions: tuple[str, ...] = (),
+        plan: PrecisionPlan | None = None,
     ) -> Chain:
         """Return the stages that find the poses in frames.
 
@@ -181,16 +196,18 @@ class Predictor:
             detect: whether to use the model's detector, if it has one; not for crops.
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
-            precisions: those that its networks may use, if the recording is long enough. By
-                default, they compute as the model does.
+            plan: the precisions of its networks. By default, they compute as the model does.
         """
-        precisions = precisions or (BFLOAT16 if self.amp else EXACT,)
-        amp = self.amp and precisions == (BFLOAT16,)
-        model, precision = (self.model, BFLOAT16) if amp else self._convert(precisions, num_frames)
+        if plan is None:
+            with use_precision(EXACT):
+                plan = choose_precision(self.model, self._device, amp=self.amp)
+        model = self._accelerate(plan, num_frames)
         decodes = look_ahead and model.decode_over_time
         options = video_options(model) if is_video else {}
         num_peaks = NUM_PEAKS if decodes else 1
-        pose = PoseEstimator(model, self.batch_size, num_peaks, amp, options, precision)
+        pose = PoseEstimator(
+            model, self.batch_size, num_peaks, plan.autocasts, options, plan.precision
+        )
         thresholds, num_samples = model.predict_thresholds, NUM_ZOOM_FRAMES
         interval = (
             (self.flow_interval or thresholds.flow_interval) if is_video and look_ahead else 1
@@ -236,11 +253,15 @@ class Predictor:
             write_line(
                 f"{recording.path}: the flow follows images only as a recording, with --fps."
             )
-        begun = read_precision((resume_files or {}).values())
-        device = next(self.model.parameters()).device
-        amp = self.amp and begun in (None, BFLOAT16)
-        precisions = (BFLOAT16,) if amp else list_precisions(device, begun)
-        searches = self._make_searches(recording, is_video, precisions)
+        plan = choose_precision(
+            self.model,
+            self._device,
+            begun=read_precision((resume_files or {}).values()),
+            sample=partial(self._sample_inputs, recording),
+            num_frames=_count_frames(recording),
+            amp=self.amp,
+        )
+        searches = self._make_searches(recording, is_video, plan)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
             cut_finder = CutFinder()
@@ -303,11 +324,12 @@ class Predictor:
         remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
         num_followed = sum(each.num_poses for each in followed)
         is_anchored = self._identities.labels is None and 0 < num_followed == len(proofread or ())
-        precision = searches[0].chain.pose.precision
-        return Prediction(tracks, distance, remarks, any(needs_labels), is_anchored, precision)
+        return Prediction(
+            tracks, distance, remarks, any(needs_labels), is_anchored, plan.precision, plan.networks
+        )
 
     def _make_searches(
-        self, recording: Recording, is_video: bool, precisions: tuple[str, ...]
+        self, recording: Recording, is_video: bool, plan: PrecisionPlan
     ) -> list[Search]:
         """Return the stages for each region; for the whole frame if there are none."""
         regions = None if recording.is_prepared else recording.regions  # a set has been cut
@@ -323,12 +345,12 @@ class Predictor:
 
         length = recording.expected_length()
         whole = self.make_chain(
-            length and length * (len(regions.regions) if regions else 1),
+            _count_frames(recording),
             is_video=is_video,
             look_ahead=True,
             detect=not recording.is_prepared,
             sample=sample,
-            precisions=precisions,
+            plan=plan,
         )
         if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(
@@ -395,23 +417,38 @@ class Predictor:
             regions=regions,
         )
 
+    def _sample_inputs(self, recording: Recording, count: int) -> list[Tensor]:
+        """Return up to so many images (3, H, W) of a recording, cut as the model would get them."""
+        detection: Detection = self.top_down or WholeFrames(self.preprocess, 1)
+        if isinstance(recording, PreparedRecording):
+            crops = recording.sample_crops(count)
+        else:
+            frames = recording.sample(count)
+            pairs = zip(frames, detection.detect(frames, 1.0))
+            crops = [crop for frame, found in pairs for crop in detection.crop(frame, found[:1])]
+            crops = crops or frames
+        return [torch.from_numpy(expand_gray(crop.image)).movedim(-1, 0) / 255 for crop in crops]
+
     @cached_property
-    def _copies(self) -> dict[tuple[tuple[str, ...], bool], tuple[Model, str]]:
+    def _accelerated(self) -> dict[str, Model]:
         return {}
 
-    def _convert(self, precisions: tuple[str, ...], num_frames: int | None) -> tuple[Model, str]:
-        """Return the fastest copy of the model for so many frames, and its lowest precision."""
-        is_long = num_frames is None or num_frames * self.model.tta_rotations >= MIN_PASSES
-        if not is_long and (num_frames or 0) < MIN_FRAMES:
-            return self.model, EXACT
-        key = (precisions, is_long)
-        if key not in self._copies:
-            # Several animals are followed frame by frame.
-            is_batched = self.top_down is None or self.top_down.num_individuals == 1
-            self._copies[key] = lower_precision(
-                self.model, precisions, is_long=is_long, is_batched=is_batched
-            )
-        return self._copies[key]
+    def _accelerate(self, plan: PrecisionPlan, num_frames: int | None) -> Model:
+        """Return the model of a plan, with faster light U-Nets if so many frames repay that."""
+        model: Model = plan.model
+        is_long = num_frames is None or num_frames * model.tta_rotations >= MIN_PASSES
+        if plan.autocasts or not is_long:
+            return model
+        if plan.precision not in self._accelerated:
+            self._accelerated[plan.precision] = accelerate(model)
+        return self._accelerated[plan.precision]
+
+
+def _count_frames(recording: Recording) -> int | None:
+    """Return the expected length of a recording, in which each region counts as a frame."""
+    regions = None if recording.is_prepared else recording.regions
+    length = recording.expected_length()
+    return length and length * (len(regions.regions) if regions else 1)
 
 
 def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:

@@ -15,6 +15,7 @@ from components.data.media.resize import fit_affine
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.assignment import match
+from registry.data.loader import evenly_spaced
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
@@ -94,6 +95,13 @@ class PreparedRecording(Recording):
         for t in track_progress(indices, len(indices), self.store.name(clip)):
             affine = fit_affine((0, 0), crop=self.store.window(clip, t))
             yield Frame(self.store.image(clip, t), affine)
+
+    def sample_crops(self, count: int) -> list[Frame]:
+        """Return up to ``count`` of the stored crops, from all over its first clip."""
+        clip = self.clips[0]
+        indices = self._chosen(clip)
+        chosen = indices[evenly_spaced(len(indices), count)]
+        return [Frame(self.store.image(clip, t)) for t in chosen.tolist()]
 
     def expected_length(self) -> int:
         """Return the number of stored crops."""

@@ -28,9 +28,8 @@ from registry.errors import ConfigError
 from registry.io.folders import check_not_input
 from registry.protocols import Renders
 from registry.runtime.device import select_device
-from registry.runtime.precision import EXACT, list_precisions
+from registry.runtime.precision import EXACT, choose_precision
 from registry.runtime.progress import track_progress, write_line
-from zoo.inference.chain.backend import lower_precision
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
@@ -218,7 +217,8 @@ def animate(
 def _load_fast(ref: str | Path) -> tuple[Model, str]:
     """Return a model whose backbones run in the device's precision, and that precision."""
     model = load(ref, device=best_device())
-    return lower_precision(model, list_precisions(select_device()), is_long=False)
+    plan = choose_precision(model, select_device())
+    return plan.model, plan.precision
 
 
 def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) -> None:

@@ -50,6 +50,13 @@ class BackboneEncoder(nn.Module):
             return None
         return replace_modules(self, lambda module: converted if module is self.backbone else None)
 
+    def _conversion_error(self, images: Sequence[Tensor]) -> float:
+        """Return how much the last copy changes the features of images (3, H, W) in [0, 1]."""
+        normalised = [(image.to(self.mean) - self.mean) / self.std for image in images]
+        conversion: LastConversion | None = vars(self).get("_last_conversion")
+        # A subclass may make its copies in another way.
+        return 0.0 if conversion is None else conversion.measure_error(self.backbone, normalised)
+
     def train(self, mode: bool = True) -> BackboneEncoder:
         """Set the mode; a frozen backbone stays in evaluation mode."""
         super().train(mode)

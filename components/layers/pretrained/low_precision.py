@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from statistics import median
 from typing import Any
 
 import torch
@@ -13,19 +14,20 @@ from torch.nn import functional as F
 from components.layers.pretrained.int8_block import is_plain_block, quantize_block
 from components.ops.image.probe_image import make_probe_image, relative_error
 from registry.runtime.int8 import Int8Conv, Int8Linear
-from registry.runtime.precision import BFLOAT16, replace_modules, with_forward
+from registry.runtime.precision import BFLOAT16, MAX_FEATURE_ERROR, replace_modules, with_forward
 from registry.runtime.progress import write_line
 
 MIN_INPUTS = 256  # summed for one output; with fewer, quantizing takes the time that it saves
 MIN_CONV_CHANNELS = 32  # keeps the layer on the pixels exact
-MAX_FEATURE_ERROR = 0.15  # relative; DINOv2-small has about 0.08
 
 
 class LastConversion:
     """Keeps the result of :func:`convert_backbone` for as long as its arguments do not change."""
 
     def __init__(self) -> None:
-        self._last: tuple[Any, nn.Module | None] = (None, None)
+        self._key: Any = None
+        self._converted: nn.Module | None = None
+        self._size: Sequence[int] = ()
 
     def __reduce__(self) -> tuple[Any, ...]:
         return LastConversion, ()  # packed weights can be neither pickled nor copied
@@ -34,14 +36,27 @@ class LastConversion:
         self, backbone: nn.Module, precision: str, size: Sequence[int]
     ) -> nn.Module | None:
         tensors = backbone.state_dict().values()
-        if any(tensor.is_inference() for tensor in tensors):  # these do not count their changes
-            return convert_backbone(backbone, precision, size)
-        key = (precision, tuple(size), [(each.data_ptr(), each._version) for each in tensors])
-        last_key, converted = self._last
-        if key != last_key:
+        key = None
+        if not any(tensor.is_inference() for tensor in tensors):  # these do not count their changes
+            key = (precision, tuple(size), [(each.data_ptr(), each._version) for each in tensors])
+        converted = self._converted
+        if key is None or key != self._key:
             converted = convert_backbone(backbone, precision, size)
-            self._last = (key, converted)
+            self._converted, self._size, self._key = converted, size, key
         return converted
+
+    @torch.no_grad()
+    def measure_error(self, backbone: nn.Module, images: Sequence[Tensor]) -> float:
+        """Return the median change that the last copy makes to the features of some images.
+
+        The images (1, 3, H, W) are normalised. Of each, the layer that changes most counts.
+        """
+        assert self._converted is not None
+        errors = []
+        for image in images:
+            resized = F.interpolate(image, tuple(self._size), mode="bilinear", antialias=True)
+            errors.append(max(map(relative_error, self._converted(resized), backbone(resized))))
+        return median(errors)
 
 
 @torch.no_grad()

@@ -2,7 +2,9 @@
 
 import json
 import pickle
+from types import SimpleNamespace
 
+import numpy as np
 import pytest
 import torch
 from timm.models.vision_transformer import VisionTransformer
@@ -10,11 +12,17 @@ from timm.models.vision_transformer import VisionTransformer
 from components.layers.pretrained.low_precision import convert_backbone
 from registry.build import build
 from registry.config.loader import load_config
+from registry.data import feature_cache
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.io import checkpoint
 from registry.runtime import precision
 from registry.runtime.int8 import has_int8_kernels
-from registry.runtime.precision import convert_network, select_precision, use_precision
+from registry.runtime.precision import (
+    choose_precision,
+    convert_network,
+    select_precision,
+    use_precision,
+)
 from registry.training.runner import train
 from tests.support.tiny import discovery
 from zoo.fewshot import settings
@@ -125,7 +133,79 @@ def test_features_of_one_precision_never_pass_for_those_of_another(tmp_path, mon
     torch.testing.assert_close(features["float32"], encoder(images).maps, atol=1e-3, rtol=1e-3)
     assert not torch.equal(features["int8"], features["float32"])
     exact, lowered = sorted(folder.name for folder in tmp_path.iterdir())
-    assert lowered == f"{exact}-int8"
+    assert lowered.startswith(f"{exact}-int8-")
+
+    monkeypatch.setattr(torch, "__version__", "another")
+    monkeypatch.setattr(feature_cache, "installation_tag", precision.installation_tag.__wrapped__)
+    for name in "int8", "float32":
+        with use_feature_cache(FeatureCache(lambda: 2, precision=name)):
+            encoder(images)
+    assert len(list(tmp_path.iterdir())) == 3  # only float32 is shared between installations
+
+
+def make_images(count):
+    return list(torch.rand(count, 3, 40, 40, generator=torch.Generator().manual_seed(0)))
+
+
+@needs_kernels
+@pytest.mark.parametrize(
+    ("requested", "options", "expected", "reason"),
+    [
+        ("auto", {}, "int8", "the fastest on this device"),
+        ("auto", {"is_training": True}, "int8", "the fastest on this device"),
+        ("auto", {"num_frames": 11}, "float32", "fewer than 12 frames"),
+        ("auto", {"is_sharded": True}, "float32", "sharded"),
+        ("auto", {"begun": "float32"}, "float32", "as this work began"),
+        ("float32", {}, "float32", "as requested"),
+        ("bfloat16", {}, "float32", "this device lacks bfloat16"),
+    ],
+)
+def test_each_choice_has_its_reason(requested, options, expected, reason, monkeypatch):
+    pretend(monkeypatch, int8=True)
+    torch.manual_seed(0)
+    model = torch.nn.ModuleDict({"encoder": build(WIDE_BACKBONE), "head": torch.nn.ReLU()}).eval()
+    with use_precision(requested):
+        plan = choose_precision(model, CPU, sample=make_images, **options)
+    [network] = plan.networks
+    assert (network.network, network.precision, plan.precision) == ("encoder", expected, expected)
+    assert reason in network.reason
+    images = torch.stack(make_images(1))
+    is_exact = torch.equal(plan.model.encoder(images).maps, model.encoder(images).maps)
+    assert is_exact == (expected == "float32" or "is_training" in options)
+
+
+@needs_kernels
+def test_images_that_int8_changes_too_much_stay_exact_unless_it_is_wanted(monkeypatch):
+    pretend(monkeypatch, int8=True)
+    torch.manual_seed(0)
+    encoder = build(WIDE_BACKBONE).eval()
+    images = torch.stack(make_images(3))
+    exact = encoder(images).maps
+    error = float((encoder.in_precision("int8")(images).maps - exact).std() / exact.std())
+    for limit, expected in (1.5 * error, "int8"), (error / 1.5, "float32"):
+        monkeypatch.setattr(precision, "MAX_FEATURE_ERROR", limit)
+        plan = choose_precision(encoder, CPU, sample=make_images)
+        assert plan.precision == expected
+    assert plan.model is encoder
+    assert "int8 would change the features of these images by" in plan.networks[0].reason
+    assert choose_precision(encoder, CPU, sample=make_images, begun="int8").precision == "int8"
+    assert choose_precision(encoder, CPU, sample=make_images, num_frames=99).precision == "int8"
+    with use_precision("int8"):
+        assert choose_precision(encoder, CPU, sample=make_images).precision == "int8"
+
+
+@needs_kernels
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_a_run_checks_its_images_and_logs_the_reason(tmp_path, monkeypatch):
+    pretend(monkeypatch, int8=True)
+    monkeypatch.setattr(precision, "MAX_FEATURE_ERROR", 0)
+    root = discovery.write_photographs(tmp_path / "photos", range(8))
+    more = {"model.encoder.encoder": WIDE_BACKBONE, "train.iterations": 1}
+    train(load_config("discovery_frames", discovery.options(root, **more)), tmp_path / "run")
+    assert checkpoint.load(tmp_path / "run/last.pth")["precision"] == "float32"
+    log = "".join(file.read_text() for file in (tmp_path / "run").rglob("*.log"))
+    assert log.count("encoder.encoder in float32 (int8 would change the features") == 1
 
 
 @needs_kernels
@@ -151,13 +231,29 @@ def test_a_run_ends_in_the_precision_in_which_it_began(tmp_path):
 
 def test_fit_keeps_the_precision_and_the_choices_of_a_folder_that_has_begun(tmp_path, monkeypatch):
     pretend(monkeypatch, int8=True)
-    assert settings.choose_precision(tmp_path) == "int8"
+    recipe = SimpleNamespace(model={})
+    assert settings.settle_precision(tmp_path, recipe, None) == "int8"
     assert settings.compares_bottlenecks(tmp_path)
     monkeypatch.setattr(settings, "has_begun", lambda out: True)
     assert not settings.compares_bottlenecks(tmp_path)
-    assert settings.choose_precision(tmp_path) == "float32"  # as all folders of 0.6.0
+    assert settings.settle_precision(tmp_path, recipe, None) == "float32"  # as all folders of 0.6.0
     file = tmp_path / settings.SETTINGS_FILE
     file.parent.mkdir()
     file.write_text(json.dumps({"precision": "int8"}))
     with use_precision("float32"):
-        assert settings.choose_precision(tmp_path) == "int8"
+        assert settings.settle_precision(tmp_path, recipe, None) == "int8"
+
+
+@needs_kernels
+@pytest.mark.parametrize(("limit", "expected"), [(0.15, "int8"), (0, "float32")])
+def test_fit_checks_int8_on_its_frames(limit, expected, tmp_path, monkeypatch, capsys):
+    pretend(monkeypatch, int8=True)
+    torch.manual_seed(0)
+    monkeypatch.setattr(precision, "MAX_FEATURE_ERROR", limit)
+    monkeypatch.setattr(settings, "build_feature_encoder", build)
+    part = settings.FEATURES
+    recipe = SimpleNamespace(model={part: {"backbone": {}}}, configs={part: WIDE_BACKBONE})
+    frames = np.random.default_rng(0).integers(256, size=(5, 40, 40, 3), dtype=np.uint8)
+    store = SimpleNamespace(lengths=np.array([5]), image=lambda clip, t: frames[t])
+    assert settings.settle_precision(tmp_path, recipe, store) == expected
+    assert f"in {expected} (" in capsys.readouterr().err

@@ -175,3 +175,17 @@ def test_one_sure_point_that_does_not_arrive_calls_for_the_model(score, is_carri
     last.peaks[0, 0, 0, 1] += 20
     between = carry_poses([Frame(texture)] * 4, first, last, DEFAULT_THRESHOLDS, [(0, 1)])
     assert (between is not None) == is_carried
+
+
+@pytest.mark.parametrize(
+    ("num_frames", "miss", "is_carried"),
+    [(5, 12, True), (5, 16, False), (6, 6, True), (6, 12, False)],
+)
+def test_a_sure_joint_may_miss_by_more_near_its_keyframes(num_frames, miss, is_carried):
+    texture = cv2.resize(np.random.default_rng(0).integers(0, 255, (24, 32), np.uint8), SIZE)
+    peaks = np.float32([[[[30 + 10 * k, 40, 0.9]] for k in range(6)]])
+    first = Estimates.of_frame(np.ones(1), np.full(1, 80.0), peaks)  # 0.06 sides are 4.8 pixels
+    last = replace(first, peaks=peaks.copy())
+    last.peaks[0, 3, 0, 1] += miss
+    between = carry_poses([Frame(texture)] * num_frames, first, last, DEFAULT_THRESHOLDS, [(0, 1)])
+    assert (between is not None) == is_carried

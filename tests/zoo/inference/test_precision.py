@@ -1,6 +1,7 @@
-"""`predict` in eight bits against the same model in float32."""
+"""The precision of `predict`, and what its results say of it."""
 
 import json
+from importlib import import_module
 
 import numpy as np
 import pytest
@@ -10,12 +11,12 @@ from torch import nn
 import zoo
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
+from components.encoders.light_unet import LightUNet
 from components.encoders.pretrained_unet import PretrainedUNet
-from components.layers.networks.int8_unet import Int8UNet
 from components.ops.image.probe_image import make_probe_image
 from registry.runtime.int8 import has_int8_kernels
+from registry.runtime.precision import choose_precision, describe_precisions
 from zoo.cli import main
-from zoo.inference.chain.backend import lower_precision
 from zoo.inference.predictor import Predictor
 from zoo.recordings.recording import VideoRecording
 
@@ -24,13 +25,31 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on"),
 ]
 
+predict_module = import_module("zoo.inference.predict")
+
 LENGTH = 12
 MODEL = "named-treadmill"
 
 
+def make_network(num_landmarks=2):
+    torch.manual_seed(0)
+    return PretrainedUNet(
+        num_landmarks=num_landmarks, weights="random", layers=(0, 1), widths=(8, 12)
+    )
+
+
 @pytest.fixture(scope="module")
 def model():
-    return zoo.load(MODEL, device="cpu")
+    """A bundled model, whose network is replaced by one that is wide enough for int8."""
+    model = zoo.load(MODEL, device="cpu")
+    model.encoder = make_network(model.keypoints["count"]).eval()
+    model.tta_rotations = 1
+    return model
+
+
+@pytest.fixture(autouse=True)
+def int8_is_fastest(monkeypatch):
+    monkeypatch.setattr("registry.runtime.precision._by_speed", lambda: ("int8", "float32"))
 
 
 @pytest.fixture(scope="module")
@@ -41,62 +60,44 @@ def clip(tmp_path_factory):
     return file
 
 
-@pytest.fixture
-def long_enough(monkeypatch):
-    monkeypatch.setattr("zoo.inference.predictor.MIN_PASSES", LENGTH)
-
-
-@torch.no_grad()
-def test_a_trained_unet_is_close_and_images_that_leave_its_range_are_exact(model, monkeypatch):
-    images = make_probe_image((64, 96)).expand(2, -1, -1, -1)
-    exact = model.encoder(images).maps
-    found = model.encoder.in_precision("int8")(images).maps
-    assert 0 < (found - exact).norm() / exact.norm() < 0.1
-
-    monkeypatch.setattr("components.layers.networks.int8_unet.HEADROOM", 0.5)
-    assert Int8UNet(model.encoder.net)(images)[2].all()
-    assert model.encoder.in_precision("int8") is None
-    monkeypatch.setattr("components.encoders.light_unet.MAX_LOGIT_ERROR", 100)
-    torch.testing.assert_close(model.encoder.in_precision("int8")(images).maps, exact)
-
-
-@pytest.mark.parametrize(("is_batched", "expected"), [(True, "int8"), (False, "float32")])
-def test_a_small_unet_is_quantized_only_for_whole_batches(model, is_batched, expected):
-    assert lower_precision(model, ("int8",), is_long=True, is_batched=is_batched)[1] == expected
-
-
-def test_a_detector_is_not_quantized():
-    def make_network():
-        return PretrainedUNet(num_landmarks=2, weights="random", layers=(0, 1), widths=(8, 12))
-
-    model = nn.ModuleDict({"encoder": make_network(), "instance_detector": make_network()}).eval()
-    fast, precision = lower_precision(model, ("int8",), is_long=False)
-    assert precision == "int8"
-    assert fast.encoder is not model.encoder
-    assert fast.instance_detector is model.instance_detector
+def test_neither_a_detector_nor_a_light_unet_is_quantized():
+    networks = {"encoder": make_network(), "instance_detector": make_network()}
+    model = nn.ModuleDict({**networks, "small": LightUNet(num_landmarks=2)}).eval()
+    plan = choose_precision(model, torch.device("cpu"))
+    assert plan.model.encoder is not model.encoder
+    assert plan.model.instance_detector is model.instance_detector
+    assert plan.model.small is model.small
+    assert describe_precisions(plan.networks) == [
+        "precision: encoder in int8 (the fastest on this device); "
+        "instance_detector in float32 (small errors tip a detector's thresholds); "
+        "small in float32 (int8 does not suit it)"
+    ]
 
 
 @pytest.mark.slow
-def test_results_record_their_precision_and_a_short_job_stays_exact(
-    clip, tmp_path, monkeypatch, capsys
-):
-    def predict(precision):
+def test_results_record_their_precision_and_its_reason(model, clip, tmp_path, monkeypatch, capsys):
+    def predict(*options):
         words = ["predict", MODEL, str(clip), "--no-video", "--out", str(tmp_path), "--json"]
-        assert main([*words, "--precision", precision]) == 0
+        assert main([*words, *options]) == 0
         record = tmp_path / "clip_precision.txt"
-        reported = json.loads(capsys.readouterr().out)
-        return record.read_text() if record.exists() else None, json.dumps(reported)
+        printed = capsys.readouterr()
+        [result] = json.loads(printed.out)["result"]
+        [network] = result["networks"]
+        assert network["precision"] == result["precision"]
+        assert ("precision: encoder in int8" in printed.err) == record.exists()
+        return record.read_text() if record.exists() else None, network["reason"]
 
-    assert predict("int8")[0] is None
-    monkeypatch.setattr("zoo.inference.predictor.MIN_PASSES", LENGTH)
-    recorded, reported = predict("int8")
-    assert recorded == "int8\n"
-    assert '"precision": "int8"' in reported
-    assert predict("float32")[0] is None
+    monkeypatch.setattr(predict_module, "make_predictor", lambda *_, **__: Predictor(model))
+    assert predict() == ("int8\n", "the fastest on this device")
+    assert predict("--precision", "float32") == (None, "as requested")
+    monkeypatch.setattr("registry.runtime.precision.MIN_CHECKED_FRAMES", LENGTH)
+    monkeypatch.setattr("registry.runtime.precision.MAX_FEATURE_ERROR", 0)
+    recorded, reason = predict()
+    assert recorded is None
+    assert reason.startswith("int8 would change the features of these images")
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("long_enough")
 @pytest.mark.parametrize(("begun", "later"), [("int8", "float32"), ("float32", "int8")])
 def test_a_prediction_ends_in_the_precision_in_which_it_began(model, clip, tmp_path, begun, later):
     file = tmp_path / "unfinished"

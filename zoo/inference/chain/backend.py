@@ -1,16 +1,15 @@
-"""Faster inference: copies of a model in a lower precision, and batches side by side in threads.
+"""Faster inference: a light U-Net in ONNX Runtime, and batches side by side in threads.
 
-A light U-Net that stays in float32 runs in ONNX Runtime, or in torch without batch norm. It is
-narrow, so torch spends much of its time between the convolutions.
+Without that runtime, it runs in torch without batch norm. It is narrow, so torch spends much of its
+time between the convolutions.
 """
 
 from __future__ import annotations
 
 import copy
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from functools import partial
 from importlib.util import find_spec
 from itertools import chain, islice
 from typing import Any, TypeVar
@@ -21,7 +20,7 @@ from torch.nn.utils import fuse_conv_bn_eval
 
 from components.layers.networks.light_unet import LightUNet
 from registry.runtime.onnx_runtime import import_onnxruntime
-from registry.runtime.precision import EXACT, INT8, convert_network, replace_modules, with_forward
+from registry.runtime.precision import replace_modules, with_forward
 from registry.runtime.progress import write_line
 from zoo.inference.chain.onnx_graph import to_onnx
 
@@ -30,41 +29,9 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 Forward = Callable[[Tensor], tuple[Tensor, Tensor]]
 
-# Shorter recordings do not repay the conversion.
-MIN_FRAMES = 12
-MIN_PASSES = 1500  # through a light U-Net
+MIN_PASSES = 1500  # through a light U-Net; fewer do not repay its conversion
 MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
-
-
-def lower_precision(
-    model: Module, precisions: Sequence[str], *, is_long: bool, is_batched: bool = True
-) -> tuple[Module, str]:
-    """Return a copy of a model for inference, and the lowest precision of its networks.
-
-    Args:
-        model: in evaluation mode. It is not changed, and the copy shares its tensors.
-        precisions: from ``list_precisions``; the first that suits any of its networks is taken.
-        is_long: whether the work has `MIN_PASSES`. If not, its light U-Nets stay as they are.
-        is_batched: whether they get many crops at once; only then do they gain from int8.
-    """
-    # In int8, a detector gains little on single frames, and its small errors tip thresholds.
-    detector = getattr(model, "instance_detector", None)
-    in_detector = set(detector.modules()) if isinstance(detector, nn.Module) else set()
-
-    def convert(precision: str, module: nn.Module) -> nn.Module | None:
-        is_light = any(isinstance(child, LightUNet) for child in module.children())
-        if (is_light and not (is_long and is_batched)) or (
-            precision == INT8 and module in in_detector
-        ):
-            return None
-        return convert_network(module, precision)
-
-    for precision in (*precisions, EXACT):
-        converted = replace_modules(model, partial(convert, precision))
-        if converted is not model:
-            break
-    return accelerate(converted) if is_long else converted, precision
 
 
 def accelerate(model: Module) -> Module:

@@ -87,7 +87,7 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
         return zoom
     zoom = _compare_zooms(detection, scorer)
     shown = [frame for frame, score in zip(frames, scorer.best_scores) if score >= expected]
-    if 0 < len(shown) < scorer.count:
+    if 0 < len(shown) < scorer.count and scorer(zoom) < expected:
         # The animal is mostly absent, and the empty frames would choose the size of some object.
         return _compare_zooms(detection, _Scorer(detection, pose, shown))
     return zoom
