@@ -59,7 +59,7 @@ class PrecisionPlan:
     """What :func:`choose_precision` has chosen.
 
     Attributes:
-        model: a copy that computes so, and shares the original's tensors; in training, the original.
+        model: a copy that computes so and shares the original's tensors, or else the original.
         precision: the lowest of its networks.
         networks: all that offer a lower precision. The rest of the model is in float32.
         autocasts: whether the caller must run the whole model under autocast.

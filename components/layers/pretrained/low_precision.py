@@ -51,7 +51,8 @@ class LastConversion:
 
         The images (1, 3, H, W) are normalised. Of each, the layer that changes most counts.
         """
-        assert self._converted is not None
+        if self._converted is None:
+            return 0.0
         errors = []
         for image in images:
             resized = F.interpolate(image, tuple(self._size), mode="bilinear", antialias=True)

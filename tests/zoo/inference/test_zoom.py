@@ -14,7 +14,7 @@ SIDE = 100.0  # of a usual crop
 
 
 class Scene:
-    """Both stages. ``see(frame, zoom)`` gives a detection's score and side, and its pose's score."""
+    """Both stages. ``see(frame, zoom)`` gives a crop's score and side, and its pose's score."""
 
     min_mean_score = 0.7
     detector = SimpleNamespace(any_size=True, crop_sides=(50, SIDE, 200))

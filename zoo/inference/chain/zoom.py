@@ -40,7 +40,7 @@ class _Scorer:
         return float(sum(sorted(scores, reverse=True)[: self.count])) / self.count
 
     def is_clear(self, zoom: float, needed: float) -> bool:
-        """Return whether enough frames have a score; it estimates only the poses that this takes."""
+        """Return whether enough frames have a score, with as few passes as that takes."""
         found = self.detect(zoom)
         surest_first = np.argsort([-each.scores.max(initial=0) for each in found], kind="stable")
         clear = (t for t in surest_first if self._score_frame(t, found[t], needed) >= needed)
