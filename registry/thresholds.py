@@ -94,9 +94,10 @@ class PredictThresholds:
         larger_zooms: the same for the largest.
         zoom_frame_interval: the zooms are tried on six frames of a video, but on at most one in so
             many. That spares a slow network most of the search in a short clip.
-        clear_zoom_score: a detector for any size measures the zoom on its crops. ``zooms`` are not
-            tried if the frames have this score at that zoom or without any. If the detector is sure
-            of a size near the usual one, ``min_mean_score`` is enough. Above 1, they always are.
+        clear_zoom_score: if the frames have this score without a zoom, ``zooms`` are not tried. A
+            detector for any size then only measures the zoom on its crops. Up to 1, it also spares
+            a video that search if the measured zoom has this score, or if the detector is sure of
+            a size near the usual one and the pose has ``min_mean_score``.
         same_crop_distance: crops of two zooms count as one if their centres and their sides differ
             by less. That spares passes of a slow network.
         max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the

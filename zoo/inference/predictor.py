@@ -219,7 +219,7 @@ class Predictor:
         if is_video and num_frames and thresholds.zoom_frame_interval > 1:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         detection = TopDown.of_model(model, self.top_down.given_count)
-        zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [])
+        zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)
         films_people = is_video and look_ahead and self.noun is PERSON
         chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
         return with_shortcuts(chain, is_video and look_ahead)

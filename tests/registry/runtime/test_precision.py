@@ -204,7 +204,7 @@ def test_a_run_checks_its_images_and_logs_the_reason(tmp_path, monkeypatch):
     more = {"model.encoder.encoder": WIDE_BACKBONE, "train.iterations": 1}
     train(load_config("discovery_frames", discovery.options(root, **more)), tmp_path / "run")
     assert checkpoint.load(tmp_path / "run/last.pth")["precision"] == "float32"
-    log = "".join(file.read_text() for file in (tmp_path / "run").rglob("*.log"))
+    log = (tmp_path / "run/log.txt").read_text()
     assert log.count("encoder.encoder in float32 (int8 would change the features") == 1
 
 

@@ -81,7 +81,7 @@ def test_results_record_their_precision_and_its_reason(model, clip, tmp_path, mo
         assert main([*words, *options]) == 0
         record = tmp_path / "clip_precision.txt"
         printed = capsys.readouterr()
-        [result] = json.loads(printed.out)["result"]
+        [result] = json.loads(printed.out)
         [network] = result["networks"]
         assert network["precision"] == result["precision"]
         assert ("precision: encoder in int8" in printed.err) == record.exists()

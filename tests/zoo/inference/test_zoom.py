@@ -42,7 +42,7 @@ class Scene:
 
 def test_a_sure_detector_measures_the_zoom_with_one_pose():
     scene = Scene(lambda frame, zoom: (0.8, 120.0, 0.75), clear_zoom_score=0.8)
-    assert choose_zoom(scene, scene, ["person"] * 2) == 1.2
+    assert choose_zoom(scene, scene, ["person"] * 2, is_video=True) == 1.2
     assert (scene.zooms, scene.num_poses) == ({1.0}, 1)
 
 
@@ -52,7 +52,7 @@ def test_a_part_of_a_large_subject_does_not_decide_the_zoom(score, pose):
         return (0.8, 3 * SIDE, 0.9) if 2.5 < zoom < 3.5 else (score, SIDE, pose)
 
     scene = Scene(see, clear_zoom_score=0.8)
-    assert choose_zoom(scene, scene, ["person"] * 2) == 3
+    assert choose_zoom(scene, scene, ["person"] * 2, is_video=True) == 3
 
 
 @pytest.mark.parametrize("num_empty", [0, 4, 5])
@@ -64,4 +64,4 @@ def test_empty_frames_do_not_choose_the_size_of_an_object(num_empty):
 
     scene = Scene(see)
     frames = ["empty"] * num_empty + ["mouse"] * (6 - num_empty)
-    assert choose_zoom(scene, scene, frames) == 1.8
+    assert choose_zoom(scene, scene, frames, is_video=True) == 1.8

@@ -75,14 +75,19 @@ class _Scorer:
         return score
 
 
-def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]) -> float:
+def choose_zoom(
+    detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame], is_video: bool = False
+) -> float:
     """Return the zoom at which some frames score best.
 
-    It is 1 unless another is clearly better, or the detector is made for any size.
+    It is 1 unless another is clearly better, or the detector is made for any size. The frames of a
+    video show one subject, so those that show it clearly speak for the rest.
     """
     if not frames or not (expected := detection.min_mean_score):
         return 1.0
     scorer = _Scorer(detection, pose, frames)
+    if not is_video:
+        return _compare_zooms(detection, scorer)
     if (zoom := _measure_clear_frames(detection, scorer)) is not None:
         return zoom
     zoom = _compare_zooms(detection, scorer)
