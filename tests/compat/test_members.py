@@ -20,6 +20,8 @@ PER_CLIP = "it exists only while one clip is drawn, and no model holds it"
 NEVER_PICKLED = {
     "components._compat.rendering:ReleasedRendering": "it exists only while a command draws",
     "components.data.media.decoder:VideoDecoder": "it holds an open file",
+    "components.layers.networks.int8_unet:Int8UNet": "its packed weights cannot be pickled",
+    "components.layers.pretrained.low_precision:LastConversion": "it is pickled without its state",
     "components.pipelines.portrait:_ClipDriver": PER_CLIP,
     "components.steps.expression:ExpressionTransfer": PER_CLIP,
     "components.steps.face_tracking:FaceTracker": PER_CLIP,
@@ -27,6 +29,7 @@ NEVER_PICKLED = {
     "components.steps.head_warping:HeadWarper": PER_CLIP,
     "registry.training.job:Job": "a run is stored as its checkpoint",
     "zoo.inference.chain.resume_file:ResumeFile": "it exists only within a call of predict",
+    "zoo.inference.chain.zoom:_Scorer": "it exists only while a zoom is chosen",
 }
 PICKLE_ADVICE = """
 Give each new attribute the value with which the class behaves as it did:

@@ -33,9 +33,13 @@ MODEL = "named-treadmill"
 
 def make_network(num_landmarks=2):
     torch.manual_seed(0)
-    return PretrainedUNet(
+    network = PretrainedUNet(
         num_landmarks=num_landmarks, weights="random", layers=(0, 1), widths=(8, 12)
     )
+    for layer in network.backbone.modules():  # timm starts the residual branches at zero
+        if isinstance(layer, nn.BatchNorm2d):
+            nn.init.ones_(layer.weight)
+    return network
 
 
 @pytest.fixture(scope="module")
