@@ -154,17 +154,6 @@ class Job:
             loss_nodes=cfg.get("losses"),
         )
         to_channels_last(self.module)
-        self._choose_precision()
-        self.ema: AveragedModel | None = None
-        if self.state is not None:
-            job_state.check(self, self.state, str(resume))
-
-    @property
-    def trainee(self) -> TrainModule:
-        """Alias of ``module``, for the hooks of plugins written against earlier releases."""
-        return self.module
-
-    def _choose_precision(self) -> None:
         plan = choose_precision(
             self.module,
             select_device(),
@@ -175,6 +164,14 @@ class Job:
         )
         self.feature_cache.precision = plan.precision
         self.init_notes = [*self.init_notes, *describe_precisions(plan.networks)]
+        self.ema: AveragedModel | None = None
+        if self.state is not None:
+            job_state.check(self, self.state, str(resume))
+
+    @property
+    def trainee(self) -> TrainModule:
+        """Alias of ``module``, for the hooks of plugins written against earlier releases."""
+        return self.module
 
     def _count_images(self) -> int:
         """Return how many different images the run passes to a frozen backbone."""
