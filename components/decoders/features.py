@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import PointwiseConv
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
@@ -36,10 +37,10 @@ class Features(nn.Module):
         super().__init__()
         self.out_channels = appearance_channels
         self.net = nn.Sequential(
-            nn.Conv2d(num_landmarks, width, 1),
+            PointwiseConv(num_landmarks, width),
             nn.ReLU(inplace=True),
             *conv_norm_relu(width, width),
-            nn.Conv2d(width, appearance_channels, 1),
+            PointwiseConv(width, appearance_channels),
         )
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:

@@ -11,8 +11,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.encoders.pretrained import Pretrained
-from components.layers.blocks import conv_norm_relu
-from components.layers.conv import Conv2d
+from components.layers.conv import Conv2d, PointwiseConv
 from components.ops.backend.tracing import is_traced
 from components.ops.grid import axis
 from components.ops.stats.patch_features import (
@@ -97,8 +96,10 @@ class FeatureHead(nn.Module):
         self.register_buffer("bias", torch.zeros(features + 1))
         self.register_buffer("fitted", torch.tensor(False))
         self.dropout = nn.Dropout2d(dropout)
-        self.linear = nn.Conv2d(features, num_landmarks, 1)
-        self.hidden = nn.Sequential(*conv_norm_relu(features, width, kernel=1))
+        self.linear = PointwiseConv(features, num_landmarks)
+        self.hidden = nn.Sequential(
+            PointwiseConv(features, width, bias=False), nn.BatchNorm2d(width), nn.ReLU(inplace=True)
+        )
         self.last = Conv2d(width, num_landmarks, 3, padding=1)
         self.slopes = None
         if sides:
@@ -107,7 +108,7 @@ class FeatureHead(nn.Module):
 
     def forward(self, image: Tensor) -> Encoding:
         projected = self._project(image)
-        features = projected[:, :-1].contiguous(memory_format=torch.channels_last)
+        features = projected[:, :-1]
         foreground = projected[:, -1:].sigmoid()
         x = self.dropout(features)
         maps = self.linear(x) + self.last(self.hidden(x)) + (foreground + MIN_FOREGROUND).log()

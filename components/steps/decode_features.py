@@ -48,4 +48,5 @@ def _mean_feature(encoding: Encoding) -> Tensor:
 
 def _fill_background(encoding: Encoding, mean: Tensor) -> Tensor:
     features = need(encoding, "features").detach()
-    return torch.addcmul(mean, need(encoding, "foreground").detach(), features - mean)
+    foreground = need(encoding, "foreground").detach()
+    return torch.lerp(mean.to(features), features, foreground.to(features))

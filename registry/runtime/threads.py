@@ -1,13 +1,38 @@
-"""Which devices several threads may compute on at the same time."""
+"""The threads of a resumed run, and the devices that several threads may compute on at once."""
 
 from __future__ import annotations
 
+import os
 import threading
+from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
+from typing import Any
 
 from torch import nn
 
+from registry.runtime.process_state import use_threads
+
+THREADS_KEY = "threads"  # in a checkpoint
+AUTOMATIC_VARIABLE = "KEYPOINT_ZOO_AUTOMATIC_THREADS"  # set by a command that chose the number
+
 _mps_lock = threading.RLock()
+
+
+def use_stored_threads(state: Mapping[str, Any] | None) -> AbstractContextManager[None]:
+    """Compute with the threads of a checkpoint within a block, unless the user chose a number.
+
+    A command takes fewer threads on a busy machine, and another number would round otherwise.
+    """
+    count = state.get(THREADS_KEY) if state and os.environ.get(AUTOMATIC_VARIABLE) else None
+    if not isinstance(count, int) or not 0 < count <= _count_usable_cores():
+        return nullcontext()
+    return use_threads(count)
+
+
+def _count_usable_cores() -> int:
+    if hasattr(os, "sched_getaffinity"):
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
 
 
 def is_thread_safe(model: nn.Module) -> bool:

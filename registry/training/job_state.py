@@ -19,6 +19,7 @@ from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.runtime.distributed import log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
+from registry.runtime.threads import THREADS_KEY
 from registry.training.custom_hooks import load_hook_state, save_hook_state
 from registry.training.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state
@@ -45,6 +46,7 @@ def save(job: Job, runner: Any) -> None:
             "optimizer": optimizer,
             "ranks": rank_states,
             PRECISION_KEY: job.feature_cache.precision,
+            THREADS_KEY: torch.get_num_threads(),
             FRAMING_KEY: job.framing,
             "batch": job.settings.batch_size * runner.world_size,
             "hooks": save_hook_state(runner, model, job.iteration),

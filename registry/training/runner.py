@@ -27,6 +27,7 @@ from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
 from registry.runtime.shell import resume_command
+from registry.runtime.threads import use_stored_threads
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.custom_hooks import build_hooks
 from registry.training.dashboard_backends import Status
@@ -231,6 +232,7 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     """Train in a locked folder; nothing is written there until all checks have passed."""
     cfg, work_dir, settings = job.cfg, job.work_dir, job.settings
     (rank, world_size), device = get_dist_info(), select_device()
+    cleanup.enter_context(use_stored_threads(job.state))
     has_checkpoint = (work_dir / "last.pth").is_file()
     inputs = check_training_data(job.datasets, work_dir, stage.command)
     optimizer = _prepare_module(job)

@@ -26,6 +26,7 @@ from typing import Any
 from zoo._compat.command_line import add_retired_flags, former_document, translate_words
 from zoo.cli.output import BROKEN_PIPE, INTERRUPTED, CommandResult, UsageError, notice
 from zoo.cli.parser import Parser, ParserExit
+from zoo.cli.threads import configure_threads
 from zoo.errors import FAILED, OK, USAGE, NoWeightsError, ZooError, escape_control_characters
 from zoo.formatting import to_json
 
@@ -56,6 +57,8 @@ exit status:
 
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
+# These compute next to nothing, or time the variants that the user chooses.
+COMMANDS_WITHOUT_THREADS = ("list", "info", "components", "where", "new-plugin", "benchmark")
 # Environment that libraries read on import. OpenCV's log is silenced because our errors
 # name the problem, and a small file must not decode to a huge image.
 DECODER_ENV = {
@@ -147,6 +150,8 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
             warnings.filterwarnings("default", "'.*' is now called", DeprecationWarning)
             # the out-of-distribution warning applies to each input, so show it every time
             warnings.filterwarnings("always", ".* unlike those that the model was trained on")
+            if args and args[0] in COMMAND_NAMES and args[0] not in COMMANDS_WITHOUT_THREADS:
+                configure_threads()
             options = _parsed(args)
             run, json_file = options.pop("run"), options.pop("json")
             if isinstance(json_file, str):
