@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from registry.testing.example_inputs import Example
 
 MIN_WEIGHT = 1e-30  # an empty map must not be divided by 0
+MIN_POWER = 1e-25  # smaller powers would become denormal numbers, which are slow
 
 
 @ENCODERS.register_module("encoders/landmark_features")
@@ -54,13 +55,22 @@ class LandmarkFeatures(nn.Module):
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         features = need(pose.encoding, "features", "encoders/light_unet")
         size = pose.drawn.shape[-2:]
-        if features.shape[-2:] != size:  # those of a backbone are coarser
-            features = F.interpolate(features, size, mode="bilinear")
-        resized = F.interpolate(image, size, mode="area")
-        projected = self.project(torch.cat((features, 2 * resized - 1), dim=1))
-        weight = pose.drawn**self.sharpness
+        colours = 2 * F.interpolate(image, size, mode="area") - 1
+        if features.shape[-2:] == size:
+            projected = self.project(torch.cat((features, colours), dim=1))
+            weight = pose.drawn**self.sharpness
+        else:  # those of a backbone are coarser
+            projected = self._project_coarse(features, colours)
+            weight = pose.drawn.clamp_min(MIN_POWER ** (1 / self.sharpness)) ** self.sharpness
         weight = weight / weight.sum(dim=(-2, -1), keepdim=True).clamp_min(MIN_WEIGHT)
         return Encoding(codes=pool_parts(weight, projected, "sum"))
+
+    def _project_coarse(self, features: Tensor, colours: Tensor) -> Tensor:
+        """Return ``project`` of the enlarged features and the colours; it projects them first."""
+        of_features, of_colours = self.project.weight.split((features.shape[1], 3), dim=1)
+        coarse = F.conv2d(features, of_features, self.project.bias)
+        enlarged = F.interpolate(coarse, colours.shape[-2:], mode="bilinear")
+        return enlarged + F.conv2d(colours, of_colours)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         maps = make.maps(self.project.in_channels - 3, stride=2)
