@@ -38,7 +38,7 @@ class Features(nn.Module):
         self.out_channels = appearance_channels
         self.net = nn.Sequential(
             PointwiseConv(num_landmarks, width),
-            nn.ReLU(inplace=True),
+            nn.ReLU(),  # in place, on a view, its gradient would be copied twice
             *conv_norm_relu(width, width),
             PointwiseConv(width, appearance_channels),
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import partial
 from typing import Any
@@ -130,20 +130,24 @@ class Pretrained(BackboneEncoder):
 
     def _key(self) -> str:
         """Return the hash of weights and settings; it is computed again if a tensor has changed."""
-        versions = [(tensor.data_ptr(), tensor._version) for tensor in _iter_tensors(self.backbone)]
+        versions = _list_versions(self.backbone)
         if versions != self._key_memo[0]:
             self._key_memo = versions, fingerprint(self.backbone.state_dict(), self._settings)
         return self._key_memo[1]
 
 
-def _iter_tensors(module: nn.Module) -> Iterator[Tensor]:
-    """Yield parameters and buffers; torch's own methods build names, which takes milliseconds."""
-    pending = [module]
-    while pending:
-        module = pending.pop()
-        pending += [child for child in module._modules.values() if child is not None]
-        tensors = (*module._parameters.values(), *module._buffers.values())
-        yield from (tensor for tensor in tensors if tensor is not None)
+def _list_versions(module: nn.Module) -> list[int]:
+    """Return address and version of each tensor; torch's own iterators would take milliseconds."""
+    modules: list[nn.Module | None] = [module]
+    tensors: list[Tensor | None] = []
+    for each in modules:  # which grows meanwhile
+        if each is not None:
+            attributes = each.__dict__
+            modules += attributes["_modules"].values()
+            tensors += attributes["_parameters"].values()
+            tensors += attributes["_buffers"].values()
+    present = [tensor for tensor in tensors if tensor is not None]
+    return [*map(Tensor.data_ptr, present), *(tensor._version for tensor in present)]
 
 
 def _apply(layer: FrozenLayer | None, maps: Tensor) -> Tensor:

@@ -65,9 +65,9 @@ class FeatureReconstruction(nn.Module):
         decoded, target, foreground, *source = (
             at_least_float32(need(outputs, name)) for name in self.reads
         )
-        # unlike square() and mean(), these need only one pass over the features to go backward
-        error = F.mse_loss(decoded, target, reduction="none").sum(dim=1, keepdim=True)
-        error = error / target.shape[1]
+        # these go backward in one pass over the features, and keep their gradient channels-last
+        squares = F.mse_loss(decoded.movedim(1, -1), target.movedim(1, -1), reduction="none")
+        error = squares.sum(dim=-1)[:, None] / target.shape[1]
         weights = foreground + self.background * (1 - foreground)
         if source and self.moving:
             weights = weights * (1 + self.moving * find_moving(target, source[0], foreground))

@@ -42,7 +42,9 @@ def _mean_feature(encoding: Encoding) -> Tensor:
     features = need(encoding, "features").detach()
     foreground = need(encoding, "foreground").detach()
     area = foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
-    mean: Tensor = (features * foreground).sum(dim=(2, 3), keepdim=True) / area
+    with torch.autocast(features.device.type, enabled=False):
+        sums = foreground.to(features).flatten(2) @ features.flatten(2).mT  # in one pass
+    mean: Tensor = sums.mT[..., None] / area
     return mean
 
 
