@@ -23,6 +23,7 @@ from components.ops.stats.patch_features import (
 from components.ops.warp import warp
 from registry._compat.pickles import fills_old_pickles
 from registry.contract import Encoding, as_encoding, need
+from registry.data.deferred_images import identify_rows
 from registry.data.feature_cache import FrozenLayer, active_feature_cache
 from registry.ports import Port, Ports
 from registry.protocols import Encoder
@@ -121,11 +122,16 @@ class FeatureHead(nn.Module):
         project = partial(F.linear, weight=self.weight, bias=self.bias)
         # a subclass or a hook may change what the backbone gives
         encoder: Any = self.encoder
-        is_plain = type(encoder) is Pretrained and not encoder._forward_hooks
+        is_changed = (
+            encoder._forward_hooks or encoder._forward_pre_hooks or "forward" in vars(encoder)
+        )
+        is_plain = type(encoder) is Pretrained and not is_changed
         is_fixed = not (self.weight.requires_grad or self.bias.requires_grad)
-        if not (is_plain and is_fixed) or is_traced() or active_feature_cache() is None:
+        if not (is_plain and is_fixed) or is_traced() or (cache := active_feature_cache()) is None:
             return project(self._patches(image)).movedim(-1, 1)
-        key = tuple((each.data_ptr(), each._version) for each in (self.weight, self.bias))
+        # by value, since resuming and averaging copy equal weights, and `.data` hides a change
+        layer = (self.weight[None], self.bias[None]) if cache.stores(image.device) else ()
+        key = tuple(identify_rows(each)[0] for each in layer)
         return encoder._frozen_features(image, FrozenLayer(project, key))
 
     def _patches(self, image: Tensor) -> Tensor:

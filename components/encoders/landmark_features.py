@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from registry.testing.example_inputs import Example
 
 MIN_WEIGHT = 1e-30  # an empty map must not be divided by 0
-MIN_POWER = 1e-25  # smaller powers would become denormal numbers, which are slow
+MIN_POWER = 1e-34  # smaller powers would become denormal numbers, which are slow
 
 
 @ENCODERS.register_module("encoders/landmark_features")
@@ -61,7 +61,8 @@ class LandmarkFeatures(nn.Module):
             weight = pose.drawn**self.sharpness
         else:  # those of a backbone are coarser
             projected = self._project_coarse(features, colours)
-            weight = pose.drawn.clamp_min(MIN_POWER ** (1 / self.sharpness)) ** self.sharpness
+            floor = MIN_POWER ** (1 / max(self.sharpness, 1))
+            weight = F.threshold(pose.drawn, floor, 0.0) ** self.sharpness
         weight = weight / weight.sum(dim=(-2, -1), keepdim=True).clamp_min(MIN_WEIGHT)
         return Encoding(codes=pool_parts(weight, projected, "sum"))
 

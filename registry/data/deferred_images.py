@@ -15,6 +15,8 @@ import torch
 from torch import Tensor
 from torch.utils._pytree import tree_map_only
 
+from registry.typecheck import is_shipped
+
 # What can be answered without pixels.
 METADATA = frozenset(
     {
@@ -81,6 +83,11 @@ class DeferredImages(Tensor):
     def __torch_dispatch__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:  # type: ignore[override,unused-ignore]
         args, kwargs = tree_map_only(cls, cls.pixels, (args, kwargs or {}))
         return func(*args, **kwargs)
+
+
+def can_defer(transforms: Sequence[Any]) -> bool:
+    """Return whether all transforms are built in; a user's may write into pixels through NumPy."""
+    return all(is_shipped(type(transform)) for transform in transforms)
 
 
 def identify_images(images: Tensor) -> Sequence[Hashable]:

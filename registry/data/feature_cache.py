@@ -128,6 +128,7 @@ class FeatureCache:
         self._names: dict[Any, str] = {}
         self._memory: dict[Hashable, Tensor] = {}
         self._free_bytes = 0
+        memory_budget()  # a wrong one is refused before any work
         self.folder = cache_folder()
         self.count_images, self.say = count_images, say
         self.announced, self.writable = False, True

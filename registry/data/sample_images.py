@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 import torch
 from torch import Tensor
 
 from registry.data.loader import collate, evenly_spaced, sample_fixed, to_batch
+from registry.runtime.process_state import use_fixed_random_numbers
 
 
 def sample_images(dataset: Any, count: int) -> list[Tensor]:
+    """Return up to ``count`` evenly spaced images (3, H, W) in [0, 1]; none if there are none."""
+    # A user's dataset may need its `prepare` first. Training reports any other error.
+    with use_fixed_random_numbers(), suppress(Exception):
+        return _read_images(dataset, count)
+    return []
+
+
+def _read_images(dataset: Any, count: int) -> list[Tensor]:
     """Return up to ``count`` images (3, H, W) in [0, 1] on the CPU, the same at every call.
 
     The list is empty if the dataset is None, or if its items have no image.

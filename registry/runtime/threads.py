@@ -8,24 +8,34 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
+import torch
 from torch import nn
 
 from registry.runtime.process_state import use_threads
+from registry.runtime.progress import write_line
 
 THREADS_KEY = "threads"  # in a checkpoint
-AUTOMATIC_VARIABLE = "KEYPOINT_ZOO_AUTOMATIC_THREADS"  # set by a command that chose the number
+# Holds the process id of a command that has chosen its number of threads; see zoo.cli.threads.
+AUTOMATIC_VARIABLE = "KEYPOINT_ZOO_AUTOMATIC_THREADS"
 
 _mps_lock = threading.RLock()
 
 
-def use_stored_threads(state: Mapping[str, Any] | None) -> AbstractContextManager[None]:
+def use_stored_threads(
+    state: Mapping[str, Any] | None, device: torch.device
+) -> AbstractContextManager[None]:
     """Compute with the threads of a checkpoint within a block, unless the user chose a number.
 
     A command takes fewer threads on a busy machine, and another number would round otherwise.
     """
-    count = state.get(THREADS_KEY) if state and os.environ.get(AUTOMATIC_VARIABLE) else None
+    is_automatic = os.environ.get(AUTOMATIC_VARIABLE) == str(os.getpid())
+    count = state.get(THREADS_KEY) if state and is_automatic and device.type == "cpu" else None
     if not isinstance(count, int) or not 0 < count <= _count_usable_cores():
         return nullcontext()
+    if count != torch.get_num_threads():
+        write_line(
+            f"resuming with {count} thread(s), as before; OMP_NUM_THREADS sets another number"
+        )
     return use_threads(count)
 
 

@@ -16,7 +16,7 @@ from registry.build import build
 from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
-from registry.data import out_of_distribution
+from registry.data import deferred_images, out_of_distribution
 from registry.data.digests import check_training_data
 from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
@@ -232,7 +232,7 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     """Train in a locked folder; nothing is written there until all checks have passed."""
     cfg, work_dir, settings = job.cfg, job.work_dir, job.settings
     (rank, world_size), device = get_dist_info(), select_device()
-    cleanup.enter_context(use_stored_threads(job.state))
+    cleanup.enter_context(use_stored_threads(job.state, device))
     has_checkpoint = (work_dir / "last.pth").is_file()
     inputs = check_training_data(job.datasets, work_dir, stage.command)
     optimizer = _prepare_module(job)
@@ -253,7 +253,8 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
         prepare_training_data(job, rank, world_size)
     # images that are augmented anew every time would only fill the disk
     cache = job.feature_cache if job.data.views else None
-    job.module.defers_pixels = bool(cache and cache.stores(device)) and not settings.compile
+    is_cached = bool(cache and cache.stores(device)) and not settings.compile
+    job.module.defers_pixels = is_cached and deferred_images.can_defer(job.module.transforms)
     cleanup.enter_context(job.feature_cache.keep_in_memory(memory_budget() if cache else 0))
     with use_feature_cache(cache):
         fill_feature_cache(job, rank, world_size)

@@ -58,7 +58,17 @@ exit status:
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
 # These compute next to nothing, or time the variants that the user chooses.
-COMMANDS_WITHOUT_THREADS = ("list", "info", "components", "where", "new-plugin", "benchmark")
+COMMANDS_WITHOUT_THREADS = (
+    "list",
+    "info",
+    "components",
+    "where",
+    "new-plugin",
+    "benchmark",
+    "card",
+    "push",
+    "check-data",
+)
 # Environment that libraries read on import. OpenCV's log is silenced because our errors
 # name the problem, and a small file must not decode to a huge image.
 DECODER_ENV = {
@@ -150,9 +160,9 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
             warnings.filterwarnings("default", "'.*' is now called", DeprecationWarning)
             # the out-of-distribution warning applies to each input, so show it every time
             warnings.filterwarnings("always", ".* unlike those that the model was trained on")
-            if args and args[0] in COMMAND_NAMES and args[0] not in COMMANDS_WITHOUT_THREADS:
-                configure_threads()
             options = _parsed(args)
+            if args[0] not in COMMANDS_WITHOUT_THREADS:
+                stack.enter_context(configure_threads())
             run, json_file = options.pop("run"), options.pop("json")
             if isinstance(json_file, str):
                 from registry.io.folders import check_not_input

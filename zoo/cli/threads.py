@@ -9,31 +9,49 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 
-# Tells `registry.runtime.threads` that the user has not chosen the number.
+from zoo.cli.output import notice
+
+# Tells `registry.runtime.threads`, which imports torch, that the user has not chosen the number.
 AUTOMATIC_VARIABLE = "KEYPOINT_ZOO_AUTOMATIC_THREADS"
 COUNT_VARIABLES = ("OMP_NUM_THREADS", "MKL_NUM_THREADS")
 # The processes of a launcher start together, and would take each other for other programs.
 LAUNCHER_VARIABLES = ("WORLD_SIZE", "SLURM_PROCID", "OMPI_COMM_WORLD_SIZE", "PMI_SIZE")
-# Long enough to bridge the gap between two operations, and then the core is given up.
-SHORT_WAITS = {"GOMP_SPINCOUNT": "1000", "KMP_BLOCKTIME": "0"}
+# About a millisecond, which bridges the gap between two operations. A thirtieth of it made a step
+# on idle cores a quarter slower.
+SHORT_WAITS = {"GOMP_SPINCOUNT": "30000", "KMP_BLOCKTIME": "1"}
+MIN_BUSY_SHARE = 0.45  # half, but a busy core is seldom measured at 100 %
 LOAD_SECONDS = 0.2  # for which the cores are watched
 
 
-def configure_threads() -> None:
-    """Set the variables that OpenMP reads when torch is imported, except those of the user.
+@contextmanager
+def configure_threads() -> Iterator[None]:
+    """Set the variables that OpenMP reads when torch is imported, within a block.
 
-    A program that has already imported torch, and then runs a command, keeps its own settings.
+    Those of the user stay, and so do all of a program that has already imported torch.
     """
-    if "torch" in sys.modules:
-        return
-    if not _is_any_set("OMP_WAIT_POLICY", *SHORT_WAITS):
-        os.environ.update(SHORT_WAITS)
+    variables = {} if "torch" in sys.modules else _choose_variables()
+    os.environ.update(variables)
+    try:
+        yield
+    finally:
+        for name in variables:
+            os.environ.pop(name, None)
+
+
+def _choose_variables() -> dict[str, str]:
+    variables = {} if _is_any_set("OMP_WAIT_POLICY", *SHORT_WAITS) else dict(SHORT_WAITS)
     if _is_any_set(*COUNT_VARIABLES, *LAUNCHER_VARIABLES):
-        return
-    os.environ[AUTOMATIC_VARIABLE] = "1"
+        return variables
+    variables[AUTOMATIC_VARIABLE] = str(os.getpid())
     if (count := limit_threads(_measure_loads())) is not None:
-        os.environ["OMP_NUM_THREADS"] = str(count)
+        variables["OMP_NUM_THREADS"] = str(count)
+        notice(
+            f"the machine is busy, so this takes {count} thread(s); OMP_NUM_THREADS overrides it"
+        )
+    return variables
 
 
 def limit_threads(loads: list[float]) -> int | None:
@@ -44,8 +62,9 @@ def limit_threads(loads: list[float]) -> int | None:
     Args:
         loads: for each logical core, the share of its time that other programs use.
     """
-    num_idle = round(len(loads) - sum(loads))
-    return max(num_idle, 1) if num_idle <= len(loads) / 2 else None
+    if len(loads) < 2 or sum(loads) < MIN_BUSY_SHARE * len(loads):
+        return None
+    return max(round(len(loads) - sum(loads)), 1)
 
 
 def _measure_loads() -> list[float]:
