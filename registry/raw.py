@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass
+from typing import Any
 
+from registry.subjects import Mask
 from registry.type_aliases import Array
 
 
@@ -32,6 +34,10 @@ class RawClip:
         visible: see Shapes; all visible if None.
         scene: the static background of the whole camera view, (h, w, 3) uint8 RGB, possibly
             downscaled; None if unknown.
+        masks: of the subject in each frame, as a finder has drawn them; empty if there are none.
+        camera: (T, 3, 3) homographies that take the background from each frame's predecessor to
+            it, in original pixels; NaN where unknown. None for a static camera.
+        finding: what the finder says of the clip, as plain data; None if there was no finder.
     """
 
     name: str
@@ -44,6 +50,10 @@ class RawClip:
     xy: Array | None = None
     visible: Array | None = None
     scene: Array | None = None
+    _: KW_ONLY  # so that the fields of a subclass keep their positions
+    masks: Sequence[Mask | None] = ()
+    camera: Array | None = None
+    finding: Mapping[str, Any] | None = None
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from components.data.motion.medians import median_image
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.errors import ConfigError
 from registry.protocols import ClipDataset, Encoder
@@ -82,7 +83,7 @@ class Backgrounds:
             return np.asarray(self._backgrounds[clip])
         frames = self.clips[clip][1]
         images = [read_rgb(self.frame_dataset, i) for i in frames[:: max(len(frames) // 5, 1)]]
-        return np.asarray(np.median(images, axis=0).astype(np.uint8))
+        return median_image(np.stack(images))
 
     def prepare(self, cache: RunCache) -> None:
         """Estimate the backgrounds before the first step, or read those that the run has stored."""

@@ -279,6 +279,18 @@ class Frames:
         """Return one frame (H, W, 3), uint8 RGB."""
         return self._clips.image(*self._locate_frame(index))
 
+    def subject_mask(self, index: int) -> Array | None:
+        """Return a finder's mask of one frame, (H, W) float32 from 0 to 1; None without one."""
+        if not isinstance(self._clips, FrameStore):
+            return None
+        return self._clips.subject_mask(*self._locate_frame(index))
+
+    def findings(self) -> list[dict[str, Any]]:
+        """Return what a subject finder has said of each clip; nothing if there was none."""
+        if not isinstance(self._clips, FrameStore) or self.crop_scale is None:
+            return []
+        return [self._clips.finding(clip) for clip in range(len(self._ends))]
+
     def size(self, index: int) -> Array:
         """Return width and height (2,) float32, of a frame's region in original pixels."""
         return self._clips.size(*self._locate_frame(index))

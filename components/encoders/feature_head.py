@@ -14,9 +14,11 @@ from components.encoders.pretrained import Pretrained
 from components.layers.conv import Conv2d, PointwiseConv
 from components.ops.backend.tracing import is_traced
 from components.ops.grid import axis
+from components.ops.image.rescale import resize
 from components.ops.stats.patch_features import (
     MIN_FOREGROUND,
     foreground_classifier,
+    mask_classifier,
     part_prototypes,
     principal_components,
 )
@@ -29,6 +31,7 @@ from registry.ports import Port, Ports
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
+MIN_FOREGROUND_PATCHES = 16
 PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals a prototype
 
 
@@ -41,7 +44,8 @@ class FeatureHead(nn.Module):
     ``pipelines/feature_reconstruction`` fits projection, foreground and linear layer to the
     training images before the first step (:meth:`learn_images`), as ``pipelines/reconstruction``
     does with ``fit_encoder``. Others take them from such a run with ``train.init``. Otherwise the
-    projection is random, and all is foreground.
+    projection is random, and all is foreground. The foreground is learned from the masks of a
+    prepared set (:meth:`learn_masks`), or else is what differs from the images' borders.
 
     Args:
         encoder: returns the features as its maps, such as ``encoders/pretrained``.
@@ -68,6 +72,7 @@ class FeatureHead(nn.Module):
     bias: Tensor
     fitted: Tensor
     _prototype_scale = PROTOTYPE_SCALE
+    _knows_foreground = False
 
     def __init__(
         self,
@@ -139,6 +144,29 @@ class FeatureHead(nn.Module):
         return maps.movedim(1, -1)
 
     @torch.no_grad()
+    def learn_masks(self, batches: Iterable[tuple[Tensor, Tensor]]) -> None:
+        """Fit the foreground to masks of the subject; :meth:`learn_images` then keeps it.
+
+        Masks that are too small for its patches, or that cover everything, change nothing.
+
+        Args:
+            batches: images (B, 3, H, W), and masks (B, 1, H, W) from 0 to 1.
+        """
+        if self.fitted:
+            return
+        features, shares = [], []
+        for images, masks in batches:
+            patches = self._patches(images)
+            features.append(patches.flatten(0, 2))
+            shares.append(resize(masks, patches.shape[1:3]).flatten())
+        patches = torch.cat(features)
+        weight, bias = mask_classifier(patches, torch.cat(shares).to(patches))
+        is_foreground = patches @ weight + bias > 0
+        if MIN_FOREGROUND_PATCHES <= is_foreground.sum() < len(is_foreground):
+            self.weight[-1], self.bias[-1] = weight, bias
+            self._knows_foreground = True
+
+    @torch.no_grad()
     def learn_images(
         self,
         batches: Iterable[Tensor],
@@ -161,9 +189,10 @@ class FeatureHead(nn.Module):
             return
         patches = torch.cat([self._patches(images) for images in batches])
         count = len(self.bias) - 1
-        weight, bias = principal_components(patches.flatten(0, 2), count)
-        direction, offset = foreground_classifier(F.linear(patches, weight, bias))
-        self.weight[-1], self.bias[-1] = direction @ weight, direction @ bias + offset
+        if not self._knows_foreground:
+            weight, bias = principal_components(patches.flatten(0, 2), count)
+            direction, offset = foreground_classifier(F.linear(patches, weight, bias))
+            self.weight[-1], self.bias[-1] = direction @ weight, direction @ bias + offset
         mask = patches @ self.weight[-1] + self.bias[-1] > 0
         self.weight[:-1], self.bias[:-1] = principal_components(patches[mask], count)
 

@@ -14,7 +14,7 @@ from mmengine.hooks import Hook
 from components.data.media.video_writer import write_gif
 from components.steps.rendering import as_renders
 from components.steps.schedule_notes import describe_early_end, describe_scheduler_end
-from components.steps.still_landmarks import describe_still_landmarks
+from components.steps.verdict import judge_landmarks
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
@@ -74,19 +74,18 @@ class Summary(Hook):  # type: ignore[misc]
             "metrics.json": "the scores",
         }
         files = {name: text for name, text in files.items() if (job.work_dir / name).is_file()}
-        warning = describe_still_landmarks(job.evaluated(), job.datasets, job.settings.seed)
-        warnings = [warning] if warning else []
+        verdict = judge_landmarks(job.evaluated(), job.datasets, job.settings.seed)
         for line in (
             f"{done}, {describe_peak_memory()} at most",
             *(format_results(job.rows).splitlines() if job.rows else ()),
             *pixel_error,
-            *warnings,
+            *verdict,
             *(f"{job.work_dir / name}: {text}" for name, text in files.items()),
         ):
             job.progress.log(line)
         scores = summarize_results(job.rows) if job.rows else pixel_error
         scores = [line for line in scores if line not in job.left_out]  # these follow
-        lines = [done, "", *scores, *describe_skipped_scores(job), *warnings, ""]
+        lines = [done, "", *scores, *describe_skipped_scores(job), *verdict, ""]
         if picture := next((name for name in (*images, "curve.png") if name in files), None):
             lines.append(f"look at {job.work_dir / picture}: {files[picture]}")
         return "\n".join([*lines, *suggest_commands(job)])

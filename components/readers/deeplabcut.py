@@ -17,6 +17,7 @@ from components.data.formats.stand_ins import hide_stand_ins
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.moved_files import locate_files
+from components.detectors.motion import Motion
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
@@ -90,6 +91,8 @@ class DeepLabCut:
         self.keypoint_names = names
         self.edges = tuple((names.index(a), names.index(b)) for a, b in edges)
         options: dict[str, Any] = {"autocrop": autocrop, "crop_scale": crop_scale}
+        # labelled frames lie far apart, so only this finder crops them as it crops their videos
+        options["finder"] = Motion() if autocrop else None
         stems = {Path(video).stem for video in config.videos}
         self.labelled = []
         for file, labels in tables.items():

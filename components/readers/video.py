@@ -1,4 +1,4 @@
-"""Your own recordings, with a crop that follows each moving subject."""
+"""Your own recordings, with a crop that follows each subject."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -24,10 +24,7 @@ from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import DEFAULT_FPS
-from components.data.motion.autocrop import AutocropResult, Crop, autocrop
-from components.data.motion.foreground import isolate_subject
 from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
-from components.data.motion.region_crops import autocrop_region, isolate_in_region
 from components.data.sources.find_clips import (
     Clip,
     RecordedClip,
@@ -37,9 +34,25 @@ from components.data.sources.find_clips import (
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
+from components.data.subjects.find import DEFAULT_FINDER, MOTION_FINDER, find_subjects
+from components.data.subjects.footage import Footage
+from components.data.subjects.in_regions import find_in_region
 from registry.io.folders import LeftOut
+from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
-from registry.roles import READERS
+from registry.roles import DETECTORS, READERS
+from registry.subjects import Camera, Prompt, Subjects, SubjectTrack
+from registry.type_aliases import Array
+
+
+class _Search(NamedTuple):
+    """What has been found in a recording, or in one of its regions."""
+
+    subjects: Subjects
+    num_frames: int
+    region: Region | None = None
+    camera: Camera = Camera()
+    camera_steps: Array | None = None
 
 
 @READERS.register_module("readers/video")
@@ -50,7 +63,7 @@ class Video:
 
     Args:
         raw: a video, a TIFF stack, a folder of frames, a folder of these, or a list.
-        autocrop: crop to a square that follows the moving subject.
+        autocrop: crop to a square that follows the subject.
         crop_scale: side of the square, relative to the subject's length.
         annotations: keypoints of some frames, in any format of labels or results. Of several
             animals, each instance goes to the crop that shows it, or else to a clip of its own.
@@ -59,19 +72,24 @@ class Video:
         split: the split that these recordings belong to.
         regions: a file of regions, or its content. Subjects are then looked for in each region by
             itself, and their clips are called ``<recording>/<region>/1`` and so on.
+        finder: finds the subjects. The default is ``detectors/auto``, and in regions
+            ``detectors/motion``.
+        subject: where it is in one frame of the one recording: ``X,Y`` or
+            ``LEFT,TOP,WIDTH,HEIGHT`` in pixels, with ``@FRAME`` for another frame than 0.
 
     Attributes:
         notes: skipped files, and warnings about each recording once `clips` has reached it.
         left_out: the recordings that cannot be used, which the notes also name.
+        earlier_finders: by file, the finder with which a set already holds a recording.
 
     Raises:
         FileNotFoundError: there is no video or image.
-        ValueError: the regions cannot be read, or are given without ``autocrop``.
+        ValueError: the regions or the subject cannot be read, or options exclude each other.
     """
 
     about = About(
         title="your own videos",
-        origin="your camera: it should stand still, with one animal that is well visible",
+        origin="your camera, on a tripod or in the hand, with a subject that is well visible",
         licence="yours",
         layout="videos, or folders of frames",
     )
@@ -90,7 +108,12 @@ class Video:
         predictions: bool | None = None,
         split: str = "train",
         regions: str | RegionsContent | None = None,
+        finder: SubjectFinder | None = None,
+        subject: str | tuple[float, ...] | None = None,
     ) -> None:
+        self._finder, self._prompt = finder, _parse_subject(subject)
+        self._default_finders: dict[str, SubjectFinder] = {}
+        self.earlier_finders: dict[str, str] = {}
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.regions = None if regions is None else _load_regions(regions, autocrop)
         self.notes: list[str] = []
@@ -108,6 +131,7 @@ class Video:
                 self.recordings += find_clips(path, False, self._skipped_files, left_out)
         if not self.recordings:
             left_out.raise_first()
+        self._check_finder_options()
         self.notes += left_out.describe()
         make_names_unique(self.recordings)
         for clip in self.recordings:
@@ -116,6 +140,20 @@ class Video:
         self._roots = paths
         if annotations and labels is not None:
             self.annotate(labels, annotations)
+
+    def _check_finder_options(self) -> None:
+        if not self.autocrop and (self._finder or self._prompt):
+            raise ValueError(
+                "autocrop=false stores whole frames, so no subject is looked for. Leave out "
+                "either that, or the finder and the subject."
+            )
+        if self._prompt and self.regions is not None:
+            raise ValueError("regions and a subject both say where to look. Leave out one.")
+        if self._prompt and len(self.recordings) > 1:
+            raise ValueError(
+                f"a subject is a place in one recording, but there are {len(self.recordings)}. "
+                "Give each its own command."
+            )
 
     def annotate(self, labels: Labels, file: str) -> None:
         """Attach the `labels` that were read from `file` to the frames of the recordings.
@@ -164,65 +202,76 @@ class Video:
 
     def _cut(self, clip: Clip, rows: dict[int, list[int]], cache: FrameCache) -> Iterator[RawClip]:
         """Yield the clips of one recording, given the annotation rows of its frames."""
-        crops: list[Crop] | None = None
         read = partial(self._iter_readable, clip, cache)
         if self.autocrop and clip.reader is not None:
             clip.reader.skip_color_if_gray()
-        found = self._find_subjects(clip, read)
-        num_frames = found[0][1].frames
-        subjects = [
-            (number, region, result, crop)
-            for region, result in found
-            for number, crop in enumerate(result.crops or (), 1)
+        searches = self._search(clip, read)
+        num_frames = searches[0].num_frames
+        subjects: list[tuple[int, _Search, SubjectTrack | None]] = [
+            (number, search, track)
+            for search in searches
+            for number, track in enumerate(search.subjects.tracks, 1)
         ]
         if self.regions is not None and not (subjects or rows):
             raise ValueError("no moving subject was found in any region. Check the regions.")
-        if subjects or self.regions is not None:
-            crops = [crop for *_, crop in subjects]
-        else:
-            subjects = [(1, None, found[0][1], Crop(0, np.empty((0, 4))))]
+        if not subjects and self.regions is None:
+            subjects = [(1, searches[0], None)]
         if late_frames := [frame for frame in rows if frame >= num_frames]:
             self.notes.append(
                 f"{clip.name}: it has {num_frames} frames, so the labels of {len(late_frames)} "
                 f"later frames, such as {min(late_frames)}, are left out. Frames count from 0."
             )
         rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
-        assigned, remaining = self._assign(rows, crops, [region for _, region, *_ in subjects])
-        for (number, region, result, crop), own_rows in zip(subjects, assigned):
+        assigned, remaining = self._assign(rows, [subject[1:] for subject in subjects])
+        for (number, search, track), own_rows in zip(subjects, assigned):
             # if nothing was readable, the first frame's error becomes the reason for skipping
-            length = len(crop.boxes) if crops else max(num_frames, 1)
-            frames = range(crop.start, crop.start + length)
+            frames = track.frames if track else range(max(num_frames, 1))
             images = _make_image_source(clip, frames, cache)
-            if crop.blobs:
-                arguments = crop.blobs, result.scene, result.threshold
-                images = partial(_iter_isolated, images, region, *arguments)
+            if track and track.erase_others:
+                images = partial(_iter_erased, track.erase_others, images)
             name = clip.name if len(subjects) == 1 else f"{clip.name}/{number}"
             yield RecordedClip(
-                name=name if region is None else f"{clip.name}/{region.name}/{number}",
+                name=f"{clip.name}/{search.region.name}/{number}" if search.region else name,
                 images=images,
                 split=self.split,
                 **_source_fields(clip, frames),
-                boxes=crop.boxes if crops else None,
-                scene=result.scene if region is None else None,
+                **_subject_fields(search, track, frames),
                 **self._keypoint_fields(own_rows, frames),
             )
         yield from self._instance_clips(clip, remaining, cache)
 
-    def _find_subjects(
-        self, clip: Clip, read: Callable[[], Iterator[Any]]
-    ) -> list[tuple[Region | None, AutocropResult]]:
-        """Return the crops of each region, or of the whole frame, and note what is unusual."""
+    def _search(self, clip: Clip, read: Callable[[], Iterator[Any]]) -> list[_Search]:
+        """Return the subjects of each region, or of the whole frame, and note what is unusual."""
         if not self.autocrop:
-            return [(None, AutocropResult(None, [], sum(1 for _ in read())))]
-        found: list[tuple[Region | None, AutocropResult]] = []
+            return [_Search(Subjects(), sum(1 for _ in read()))]
         fps = _get_fps(clip)
-        for region in self.regions.regions if self.regions else ():
-            found.append((region, autocrop_region(read, fps, self.crop_scale, region)))
-        found = found or [(None, autocrop(read, fps, self.crop_scale))]
-        for where, result in found:
-            name = clip.name if where is None else f"{clip.name}/{where.name}"
-            self.notes += [f"{name}: {note}" for note in result.notes]
-        return found
+        earlier = self.earlier_finders.get(_source_fields(clip, ())["file"])
+        default = MOTION_FINDER if self.regions else earlier or DEFAULT_FINDER
+        finder = self._finder or self._get_default_finder(default)
+        searches = [
+            _Search(*find_in_region(finder, read, fps, self.crop_scale, region), region)
+            for region in (self.regions.regions if self.regions else ())
+        ]
+        if not searches:
+            with contextlib.closing(Footage(read, fps, self.crop_scale, self._prompt)) as footage:
+                subjects, camera = find_subjects(finder, footage), footage.camera
+                steps = footage.camera_steps if camera.moves else None
+            searches = [_Search(subjects, footage.num_frames, None, camera, steps)]
+        for search in searches:
+            name = f"{clip.name}/{search.region.name}" if search.region else clip.name
+            self.notes += [f"{name}: {note}" for note in search.subjects.notes]
+        if earlier == MOTION_FINDER and not self._finder and not searches[0].camera.is_static:
+            self.notes.append(
+                f"{clip.name}: the set already has its crops, which were made for a static camera. "
+                "Prepare it with another --out for better ones."
+            )
+        return searches
+
+    def _get_default_finder(self, name: str) -> SubjectFinder:
+        """Return a finder with its default settings, whose weights all recordings share."""
+        if name not in self._default_finders:
+            self._default_finders[name] = DETECTORS.build({"type": name})
+        return self._default_finders[name]
 
     def _get_xy(self, rows: Sequence[int]) -> Any:
         """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
@@ -230,10 +279,11 @@ class Video:
         return self.labels.xy[list(rows)]
 
     def _assign(
-        self, rows: dict[int, list[int]], crops: list[Crop] | None, regions: list[Region | None]
+        self, rows: dict[int, list[int]], subjects: Sequence[tuple[_Search, SubjectTrack | None]]
     ) -> tuple[list[dict[int, int]], list[tuple[int, int]]]:
         """Return the row of each frame for each crop, and the (frame, row) that no crop shows."""
-        assigned: list[dict[int, int]] = [{} for _ in regions]
+        assigned: list[dict[int, int]] = [{} for _ in subjects]
+        has_whole_frames = any(track is None for _, track in subjects)
         remaining = []
         several_instances = any(len(candidates) > 1 for candidates in rows.values())
         for frame, candidates in sorted(rows.items()):
@@ -243,18 +293,21 @@ class Video:
                 if np.isfinite(xy).any()
             }
             boxes = {
-                crop_index: crop.boxes[frame - crop.start]
-                for crop_index, crop in enumerate(crops or ())
-                if 0 <= frame - crop.start < len(crop.boxes)
+                crop_index: track.crops[frame - track.start]
+                for crop_index, (_, track) in enumerate(subjects)
+                if track and track.crops is not None and frame in track.frames
             }
-            pairs = [] if crops is not None else [(0.0, 0, row) for row in points]
+            pairs = [(0.0, 0, row) for row in points] if has_whole_frames else []
             for crop_index, box in boxes.items():
+                search = subjects[crop_index][0]
+                # among things that stand still, a finder may choose another than the labelled one
+                is_only_animal = len(boxes) == 1 and not several_instances
+                is_only_animal &= search.subjects.finder == MOTION_FINDER
                 for row, xy in points.items():
-                    region = regions[crop_index]
+                    region = search.region
                     if region is not None and not region.contains(np.nanmedian(xy, axis=0)):
                         continue
                     offsets = np.abs(xy - box[:2] - box[2:] / 2) / (box[2:] / 2)
-                    is_only_animal = len(boxes) == 1 and not several_instances
                     if is_only_animal or np.nanmax(offsets) <= 1:
                         pairs.append((float(np.nanmean(offsets)), crop_index, row))
             for _, crop_index, row in sorted(pairs):
@@ -313,11 +366,6 @@ class Video:
                     self.notes.append(note)
                 missing += not clip.one_file
             else:
-                if self.autocrop and frame is not None and frame.shape != image.shape:
-                    raise ValueError(
-                        f"the images of {clip.name} have different sizes, so they are not frames "
-                        "of one recording. Take whole images with --set autocrop=false."
-                    )
                 if self.regions is not None:
                     self.regions.check_size(image.shape[1::-1], clip.name)
                 yield from [cache.append(image)] * (missing + 1)
@@ -369,10 +417,32 @@ def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> 
     return partial(iter_images, [clip.paths[t] for t in frames])
 
 
-def _iter_isolated(images: Any, region: Region | None, *arguments: Any) -> Iterator[Any]:
-    if region is None:
-        return isolate_subject(images(), *arguments)
-    return isolate_in_region(region, images(), *arguments)
+def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) -> dict[str, Any]:
+    """Return what a `RecordedClip` holds of its finder's result."""
+    subjects, steps = search.subjects, search.camera_steps
+    finding = {
+        "finder": subjects.finder,
+        "camera_moves": search.camera.moves,
+        "rough_masks": subjects.has_rough_masks,
+        "doubt": subjects.doubt,
+    }
+    return {
+        "boxes": track.crops if track else None,
+        "masks": track.masks if track else (),
+        "scene": subjects.scene,
+        "camera": None if steps is None else steps[frames.start : frames.stop],
+        "finding": finding if subjects.finder else None,
+    }
+
+
+def _iter_erased(erase: Callable[[Any], Iterator[Any]], images: Any) -> Iterator[Any]:
+    return erase(images())
+
+
+def _parse_subject(subject: str | Sequence[float] | None) -> Prompt | None:
+    if subject is None:
+        return None
+    return Prompt.parse(subject if isinstance(subject, str) else ",".join(map(str, subject)))
 
 
 def _load_regions(given: str | RegionsContent, autocrop: bool) -> Regions:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
+from components.datasets.frames import Frames
 from registry._compat.members import call_optional
 from registry.contract import need
 from registry.data.loader import (
     RunCache,
+    collate,
     evenly_spaced,
     iter_batches,
     prior_subset,
@@ -18,10 +22,13 @@ from registry.data.loader import (
     training_subset,
 )
 from registry.errors import ConfigError
+from registry.framing import unwrap_dataset
 from registry.roles import ENCODERS
 
 NUM_FIT_IMAGES = 128
 NUM_FIT_POSES = 1000
+BATCH_SIZE = 16
+MIN_MASKED_SHARE = 0.5  # of the frames; fewer masks do not speak for the others
 
 
 def is_head(encoder: Any) -> bool:
@@ -52,12 +59,15 @@ def fit_to_images(
 ) -> None:
     """Pass images of ``data.train`` and a mean pose (K, 2) to the encoder's ``learn_images``.
 
+    Any part of it that has ``learn_masks`` is first given the masks of a prepared set.
+
     Raises:
         ConfigError: they show no object.
     """
     device = next(encoder.parameters()).device
+    _fit_to_masks(encoder, unwrap_dataset(dataset), cache, device)
     batches = iter_batches(
-        dataset, training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES), 16
+        dataset, training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES), BATCH_SIZE
     )
     images = (need(to_batch(arrays, device), "driving") for arrays in batches)
     try:
@@ -66,3 +76,30 @@ def fit_to_images(
         raise ConfigError(
             f"data.train: {error}. Use images with some background around the subject."
         ) from error
+
+
+def iter_masked_images(
+    frames: Frames, indices: Sequence[int], device: torch.device
+) -> Iterator[tuple[Tensor, Tensor]]:
+    """Yield images (B, 3, H, W) and masks (B, 1, H, W) of those of some frames that have a mask."""
+    masks = ((index, frames.subject_mask(index)) for index in indices)
+    items = ({"target": frames.image(i), "mask": mask} for i, mask in masks if mask is not None)
+    while chunk := list(islice(items, BATCH_SIZE)):
+        batch = to_batch(collate(chunk), device)
+        yield need(batch, "driving"), need(batch, "mask")
+
+
+def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torch.device) -> None:
+    if not isinstance(frames, Frames):
+        return
+    # Masks by motion lack whatever rests, which the features' own foreground has.
+    if all(finding.get("rough_masks", True) for finding in frames.findings()):
+        return
+    indices = [index for _, clip in frames.clip_ranges() for index in clip]
+    chosen = [indices[i] for i in training_subset(len(indices), cache.train_size, NUM_FIT_IMAGES)]
+    num_masks = sum(frames.subject_mask(index) is not None for index in chosen)
+    if num_masks >= MIN_MASKED_SHARE * len(chosen):
+        for part in encoder.modules():
+            call_optional(
+                part, "learn_masks", "batches", iter_masked_images(frames, chosen, device)
+            )

@@ -17,18 +17,14 @@ MIN_SPREAD = 0.5  # percent of the image
 MIN_SHARE_OF_PRIOR = 0.3  # of the spread of its poses, apart from where they are placed
 
 
-@torch.no_grad()
-def describe_still_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> str:
+def describe_stillness(points: Tensor, datasets: LazyDatasets, seed: int) -> str:
     """Return a warning if the landmarks hardly differ among the images of ``data.train``, or ''.
 
     Args:
-        pipeline: the trained model; it is set to evaluation mode.
-        datasets: those of its run.
+        points: (N, K, 2) from :func:`predict_some`.
+        datasets: those of the run.
         seed: ``train.seed``, which chooses the poses of the prior.
     """
-    points = _predict_some(pipeline, datasets)
-    if points is None:
-        return ""
     spread = measure_spread(points)
     threshold = MIN_SPREAD
     advice = "Train for longer, and check in training.png that the subject is large and moves."
@@ -54,7 +50,8 @@ def measure_spread(points: Tensor) -> float:
     return 100 * float(variance.sqrt()) / 2  # the image is 2 wide
 
 
-def _predict_some(pipeline: Any, datasets: LazyDatasets) -> Tensor | None:
+@torch.no_grad()
+def predict_some(pipeline: Any, datasets: LazyDatasets) -> Tensor | None:
     """Return the landmarks (N, K, 2) of some training images; None if there are none."""
     dataset = datasets("train")
     finds_landmarks = "landmarks" in pipeline.infers and hasattr(pipeline, "predict")

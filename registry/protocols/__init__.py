@@ -55,6 +55,7 @@ from registry.protocols.networks import (
     ShapePrior,
 )
 from registry.protocols.rendering import Driver, Forecasts, Renders
+from registry.protocols.subjects import SubjectFinder
 from registry.protocols.training import BatchPredictor, Hook, Loss, Pipeline
 
 __all__ = [
@@ -93,6 +94,7 @@ __all__ = [
     "Renders",
     "ShapePrior",
     "Spline",
+    "SubjectFinder",
     "TopDownModel",
     "Tracker",
     "Transform",

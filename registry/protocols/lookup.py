@@ -33,6 +33,7 @@ from registry.protocols.networks import (
     Rasterizer,
     ShapePrior,
 )
+from registry.protocols.subjects import SubjectFinder
 from registry.protocols.training import Hook, Loss, Pipeline
 
 Part = TypeVar("Part")
@@ -48,7 +49,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
     "priors": (Prior, HeatmapPrior, ShapePrior),
     "critics": (Critic,),
     "predictors": (Predictor, FramePredictor),
-    "detectors": (InstanceDetector, FaceFinder),
+    "detectors": (InstanceDetector, FaceFinder, SubjectFinder),
     "trackers": (Tracker, OnlineTracker),
     "pipelines": (Pipeline,),
     "datasets": (Dataset, ImageDataset, ClipDataset),

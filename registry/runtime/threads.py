@@ -34,7 +34,8 @@ def use_stored_threads(
         return nullcontext()
     if count != torch.get_num_threads():
         write_line(
-            f"resuming with {count} thread(s), as before; OMP_NUM_THREADS sets another number"
+            f"the run keeps its {count} thread(s) instead of {torch.get_num_threads()}, so that it "
+            "resumes exactly; OMP_NUM_THREADS overrides this"
         )
     return use_threads(count)
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import copy
+import tempfile
 from collections.abc import Mapping
 from itertools import islice
 from typing import Any
 
+import cv2
 import numpy as np
 import torch
 from torch import nn
@@ -20,6 +22,7 @@ from registry.tracking import start_online, track_recording
 
 FACE_SHAPE = (1, 7, 2)
 NUM_FRAMES = 40
+NUM_FINDER_FRAMES = 5
 SIDE = 40.0  # of a simulated animal's crop, in pixels
 
 
@@ -28,6 +31,10 @@ def check_detector(node: Mapping[str, Any]) -> None:
     name = node["type"]
     torch.manual_seed(0)
     detector = build(node, name, "detectors")
+    if not any(hasattr(detector, method) for method in ("find_instances", "start")):
+        with check_step(name, "find"):
+            _check_subject_finder(node)
+        return
     require(isinstance(detector, nn.Module), f"{name}: a detector must be an nn.Module")
     detector.eval()
     if not hasattr(detector, "find_instances"):
@@ -51,6 +58,19 @@ def check_detector(node: Mapping[str, Any]) -> None:
         require(is_same, "its detections depend on the other frames, or on earlier calls")
     if any(parameter.requires_grad for parameter in detector.parameters()):
         check_network(node, "detectors")
+
+
+def _check_subject_finder(node: Mapping[str, Any]) -> None:
+    """Let ``readers/video``, which checks a finder's answer, read a square that moves, twice."""
+    with tempfile.TemporaryDirectory() as folder:
+        for t in range(NUM_FINDER_FRAMES):
+            frame = np.full((48, 96, 3), 60, np.uint8)
+            frame[16:32, 8 + 12 * t : 24 + 12 * t] = 230
+            cv2.imwrite(f"{folder}/{t}.png", frame)
+        reader = build({"type": "readers/video", "raw": folder, "finder": node}, "reader")
+        first, second = ([clip.boxes for clip in reader.clips()] for _ in range(2))
+    is_same = len(first) == len(second) and all(map(np.array_equal, first, second))
+    require(is_same, "it gives another answer when it is asked again")
 
 
 @torch.no_grad()

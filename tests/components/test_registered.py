@@ -31,7 +31,8 @@ NAMES = sorted(
     for role in ROLES
     for file in (ROOT / "components" / role).glob("[!_]*.py")
 )
-LARGE = {"bottlenecks/keypoint_rcnn"}  # These have no small form, so their check is slow.
+# These have no small form, so their check is slow.
+LARGE = {"bottlenecks/keypoint_rcnn", "detectors/sam2"}
 
 
 @pytest.fixture(scope="module")

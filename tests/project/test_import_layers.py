@@ -93,6 +93,7 @@ ROWS = {
         "binary",
         "formats",
         "motion",
+        "subjects",
         "sources",
         "store",
         "generated",

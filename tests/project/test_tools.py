@@ -136,7 +136,9 @@ def test_train_prints_plain_lines_and_ends_with_the_scores(run):
     (low, high), baselines = scores["interval"], scores["baselines"]
     start = lines.index(f"{work}: {ITERATIONS} iterations done") + 2
     summary = lines[start : lines.index("next:")]
-    assert summary.pop(-3).startswith("warning: the landmarks hardly depend on the image")
+    assert any(line.startswith("warning: the landmarks hardly depend") for line in summary)
+    summary = [line for line in summary if not line.startswith("warning: ")]
+    assert summary.pop(-3).startswith("verdict without labels: doubtful")
     assert summary == [
         f"direct: {scores['value']:.3f} % of image (lower is better; 95 % interval {low:.3f} .. "
         f"{high:.3f})",

@@ -39,6 +39,7 @@ API_MODULES = (
     "registry.ports",
     "registry.raw",
     "registry.instances",
+    "registry.subjects",
     "registry.assignment",
     "components.base_pipeline",
     "components.layers.condition",

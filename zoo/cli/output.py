@@ -12,6 +12,16 @@ from zoo.errors import OK, escape_control_characters
 from zoo.formatting import format_number
 
 INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGINT and SIGPIPE
+FINDER_OPTION: dict[str, Any] = {
+    "metavar": "NAME",
+    "help": "what finds the subject: motion, features, sam2, or a plugin's; default: the one that "
+    "a model remembers, or else the one that suits the camera",
+}
+SUBJECT_OPTION: dict[str, Any] = {
+    "metavar": "X,Y[@FRAME]",
+    "help": "a pixel of the video on its subject, or a box LEFT,TOP,WIDTH,HEIGHT around it; the "
+    "frame is 0 by default",
+}
 LAUNCHER_OPTION: dict[str, Any] = {
     "choices": ("none", "pytorch", "slurm", "mpi"),
     "default": "none",

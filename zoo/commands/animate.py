@@ -24,9 +24,11 @@ from typing import Any
 from zoo.cli.output import (
     BOX_OPTION,
     DEVICE_OPTION,
+    FINDER_OPTION,
     LAYER_OPTION,
     PRECISION_OPTION,
     REF_HELP,
+    SUBJECT_OPTION,
     CommandResult,
     UsageError,
     notice,
@@ -67,6 +69,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--crop", action="store_true", help="follow the subject, for a model trained on such crops"
     )
+    parser.add_argument("--finder", **FINDER_OPTION)
+    parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument("--box", **BOX_OPTION)
     driving_box: dict[str, Any] = BOX_OPTION | {"help": "follow the face in this part of the video"}
     parser.add_argument("--driving-box", **driving_box)

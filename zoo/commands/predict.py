@@ -32,9 +32,11 @@ from typing import Any
 
 from zoo.cli.output import (
     DEVICE_OPTION,
+    FINDER_OPTION,
     LAUNCHER_OPTION,
     PRECISION_OPTION,
     REF_HELP,
+    SUBJECT_OPTION,
     CommandResult,
     notice,
 )
@@ -51,9 +53,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--crop",
         action="store_true",
-        help="first crop to the moving subjects, for a model of crops that has no detector; "
-        "give it if the last line of fit or train does",
+        help="first crop to the subjects, as `prepare video` does; a model needs this if it was "
+        "trained on such crops and has no detector",
     )
+    parser.add_argument("--finder", **FINDER_OPTION)
+    parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument(
         "--individuals",
         type=int,

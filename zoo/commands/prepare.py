@@ -6,11 +6,14 @@
   keypoint-zoo prepare kth --raw downloads/kth --out data/kth
   keypoint-zoo prepare flow CONFIG
 
-`video` stores a square crop around the moving animal for each frame. These
-options change that:
+`video` finds the subject, whether or not the camera moves, and stores a square
+crop around it for each frame, with its mask. A moving camera needs DINOv2,
+which is downloaded once (88 MB). These options change the crops:
 
-  --set autocrop=false    whole frames, for several animals or a moving camera
-  --set crop_scale=3      wider crops: their side, in lengths of the animal
+  --subject X,Y           the subject is at this pixel of the first frame
+  --finder sam2           sharper masks, from SAM 2
+  --set autocrop=false    whole frames, for several animals that touch
+  --set crop_scale=3      wider crops: their side, in lengths of the subject
   --set annotations=FILE  also read labels from this file
   --regions FILE          look for animals only in these regions, such as arenas
 
@@ -33,7 +36,9 @@ from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import (
     CFG_OPTIONS,
     DEVICE_OPTION,
+    FINDER_OPTION,
     LAUNCHER_OPTION,
+    SUBJECT_OPTION,
     CommandResult,
     UsageError,
     format_table,
@@ -43,7 +48,8 @@ from zoo.errors import FAILED
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 MAX_LISTED_SKIPS = 5
-DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", "regions")
+VIDEO_FLAGS = ("regions", "finder", "subject")
+DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", *VIDEO_FLAGS)
 FLOW_FLAGS = ("estimator", "weights", "device", "data", "cfg_options")
 
 
@@ -95,6 +101,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     datasets.add_argument(
         "--regions", metavar="FILE", help="for video: the regions that `annotate --regions` draws"
     )
+    datasets.add_argument("--finder", **FINDER_OPTION)
+    datasets.add_argument("--subject", **SUBJECT_OPTION)
     datasets.add_argument("--launcher", **LAUNCHER_OPTION).default = None
     flow = parser.add_argument_group("flow")
     flow.add_argument(
@@ -129,8 +137,9 @@ def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> C
     inapplicable = DATASET_FLAGS if name == "flow" else FLOW_FLAGS
     if given := [option for option in inapplicable if options.pop(option) is not None]:
         raise UsageError(f"prepare {name} takes no --{given[0].replace('_', '-')}.")
-    if options.get("regions") is not None and name != "video":
-        raise UsageError(f"prepare {name} takes no --regions; only prepare video does.")
+    for flag in VIDEO_FLAGS:
+        if options.get(flag) is not None and name != "video":
+            raise UsageError(f"prepare {name} takes no --{flag}; only prepare video does.")
     provided = {option: value for option, value in options.items() if value is not None}
     return (
         _prepare_flow(paths, **provided)
@@ -178,11 +187,14 @@ def _prepare_dataset(
     set: Sequence[str] = (),
     launcher: str = "none",
     regions: str | None = None,
+    finder: str | None = None,
+    subject: str | None = None,
 ) -> CommandResult:
     from components.data.formats.regions import read_regions
     from components.data.store.label_checks import check_labels
     from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
+    from components.data.subjects.find import finder_config
     from registry.build import build
     from registry.config.options import format_option, parse_options
     from registry.runtime import shell
@@ -208,6 +220,10 @@ def _prepare_dataset(
     if name == "video" and isinstance(file := regions or reader_options.get("regions"), str):
         # The set records the content, so that it notices another one under the same name.
         reader_options["regions"] = read_regions(file).to_dict()
+    if name == "video" and (chosen := finder or reader_options.get("finder")):
+        reader_options["finder"] = finder_config(chosen)
+    if subject is not None:
+        reader_options["subject"] = subject
     reader = build(
         {
             "type": f"readers/{name}",

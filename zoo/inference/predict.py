@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import os
 import tempfile
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -87,6 +87,8 @@ def predict(
     frames: slice | range | None = None,
     fill_gaps: int = 0,
     flow_interval: int | None = None,
+    finder: str | Mapping[str, Any] | None = None,
+    subject: str | None = None,
 ) -> Tracks:
     """Find the landmarks of images or of a video, in their pixels. No result is written to disk.
 
@@ -102,7 +104,7 @@ def predict(
             like the files of a folder. An image is a path, a PIL image, a NumPy array (H, W, 3) or
             a tensor (3, H, W), in RGB or gray, of integers or of floats in [0, 1]. For several
             recordings, use :func:`predict_recordings`.
-        crop: first crop to the moving subjects, for a model that was trained on such crops and has
+        crop: first crop to the subjects, for a model that was trained on such crops and has
             no detector. The crops go to a temporary folder; points are in pixels of the frame.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
             recording's own timestamps take precedence. Images are decoded over time only with it.
@@ -125,6 +127,10 @@ def predict(
         flow_interval: in a video, the model sees at least every so many frames, from 1 to 64.
             Optical flow carries the points through the others; where it cannot, the model sees
             them too. That saves time if the model has a backbone. By default, the model's own.
+        finder: the name or the config of the subject finder for ``crop``, which it implies. By
+            default it is the one that cropped the model's training frames.
+        subject: ``"X,Y"`` or ``"LEFT,TOP,WIDTH,HEIGHT"`` in pixels of the first frame, or with
+            ``@FRAME`` of another. It says which subject to crop, and implies ``crop``.
 
     Returns:
         :class:`zoo.Tracks` of T frames, N individuals (1 unless several were
@@ -142,9 +148,11 @@ def predict(
         ``tracks.xy[:, 0, tracks.names.index("nose")]`` is the path of the nose, (T, 2).
     """
     given = _check_source(source)
+    crop = _needs_crops(crop, finder, subject, [given])
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
     options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
+    options |= {"finder": finder, "subject": subject}
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -175,6 +183,8 @@ def predict_recordings(
     frames: slice | range | None = None,
     fill_gaps: int = 0,
     flow_interval: int | None = None,
+    finder: str | Mapping[str, Any] | None = None,
+    subject: str | None = None,
 ) -> Iterator[Tracks]:
     """Yield the tracks of each of several recordings; the model is loaded only once.
 
@@ -184,12 +194,14 @@ def predict_recordings(
     """
     is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
     sources = [_check_source(each) for each in cast(Any, [source] if is_one else source)]
+    crop = _needs_crops(crop, finder, subject, sources)
     if not crop:
         groups = (expand_folder_of_videos(s) if isinstance(s, Path) else [s] for s in sources)
         sources = [each for group in groups for each in group]
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
     options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
+    options |= {"finder": finder, "subject": subject}
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -223,6 +235,8 @@ def predict_to_files(
     frames: slice | range | None = None,
     fill_gaps: int = 0,
     flow_interval: int | None = None,
+    finder: str | Mapping[str, Any] | None = None,
+    subject: str | None = None,
     on_error: Callable[[str, Exception], None] | None = None,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
@@ -239,7 +253,7 @@ def predict_to_files(
             is never overwritten, and corrections of an earlier result are kept. The other formats
             of an earlier result are written again.
         batch_size, smooth, min_score, fps, num_individuals, identities, regions, frames, fill_gaps,
-            flow_interval: as for :func:`predict`.
+            flow_interval, finder, subject: as for :func:`predict`.
         formats: keys of `components.data.formats.result_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
@@ -252,6 +266,7 @@ def predict_to_files(
         ZooError, ConfigError: the model does not exist, or does not take images.
         OSError, ValueError: an input cannot be read, or a result cannot be written.
     """
+    crop = _needs_crops(crop, finder, subject, list(map(Path, inputs)))
     if not crop:  # which makes one set of a folder's videos
         inputs = [each for path in inputs for each in expand_folder_of_videos(Path(path))]
     paths = list({Path(path).absolute(): Path(path) for path in inputs}.values())
@@ -264,6 +279,7 @@ def predict_to_files(
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
     options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
+    options |= {"finder": finder, "subject": subject}
     predictor = make_predictor(
         ref, None, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -336,6 +352,23 @@ def make_predictor(model: Model | str | Path, device: str | None, **options: Any
     return Predictor(model, **options)
 
 
+def _needs_crops(
+    crop: bool, finder: object, subject: str | None, sources: Sequence[Path | ImageList]
+) -> bool:
+    """Return whether to crop first; raise ValueError if a finder or a subject cannot apply."""
+    if finder is None and subject is None:
+        return crop
+    if subject is not None and len(sources) > 1:
+        raise ValueError("--subject is a place in one recording. Give each its own command.")
+    for source in sources:
+        if isinstance(source, Path) and is_prepared(source):
+            raise ValueError(
+                f"'{source}' is cropped already. Give the recording itself, or leave out --finder "
+                "and --subject."
+            )
+    return True
+
+
 def _check_source(source: Source) -> Path | ImageList:
     """Return an existing path or checked images, before a model is loaded for them."""
     if isinstance(source, (list, tuple)) and len(source) == 1 and is_path(source[0]):
@@ -390,7 +423,8 @@ def _crop_and_open(
 ) -> list[Recording]:
     size = max(as_pair(predictor.preprocess.image_size))  # a prepared set holds squares
     warn_if_transparent(predictor.model, path, None, "--crop")
-    errors = crop_recording(path, crops, size, predictor.crop_scale, predictor.regions)
+    search = predictor.regions, predictor.finder, predictor.subject
+    errors = crop_recording(path, crops, size, predictor.crop_scale, *search)
     for name, error in errors.items():
         with (left_out or LeftOut(OSError, ValueError)).trying(name):
             raise error

@@ -78,7 +78,7 @@ class Predictor:
         model: a loaded model; it runs on the device that it is on.
         name: that of the model, for messages.
         batch_size, fps, min_score, smooth, num_individuals, identities, regions, frames, fill_gaps,
-            flow_interval: as for :func:`zoo.predict`.
+            flow_interval, finder, subject: as for :func:`zoo.predict`.
         amp: whether to autocast to bfloat16.
 
     Attributes:
@@ -109,6 +109,8 @@ class Predictor:
         frames: slice | range | None = None,
         fill_gaps: int = 0,
         flow_interval: int | None = None,
+        finder: str | Mapping[str, Any] | None = None,
+        subject: str | None = None,
     ) -> None:
         if flow_interval is not None and flow_interval not in range(1, MAX_FLOW_INTERVAL + 1):
             raise ValueError(
@@ -133,6 +135,7 @@ class Predictor:
                 "image_size."
             )
         self.model, self.preprocess = model, preprocess
+        self.finder, self.subject = finder or preprocess.finder, subject
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self.flow_interval = flow_interval and int(flow_interval)

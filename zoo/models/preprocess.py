@@ -31,7 +31,7 @@ Images = ImageLike | Iterable[ImageLike]
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
 RANGE_TOLERANCE = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
 MAX_ASPECT_ERROR = 0.05  # a tensor within this share of the expected proportions has them
-RECORD_KEYS = (*GEOMETRY_KEYS, "background")
+RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -80,6 +80,8 @@ class Preprocess:
         square: pad or crop to a square, which is then stretched, as a prepared set does.
         background: (R, G, B) behind transparent pixels, or "stored" for the colours that a file
             holds there. If it is unknown, predictions take the stored colours, and drawings white.
+        finder: the config of the subject finder that cropped the training frames; None leaves the
+            choice to ``detectors/auto``.
     """
 
     image_size: ImageSize
@@ -91,6 +93,7 @@ class Preprocess:
     padding: str = "black"
     square: bool = False
     background: Colour | str | None = None
+    finder: Mapping[str, Any] | None = field(default=None, hash=False)
     _warned: set[str] = field(default_factory=set, init=False, repr=False, compare=False)
 
     @classmethod

@@ -69,6 +69,7 @@ CONFIG_SCHEMA = {
         "padding?": TEXT,
         "square?": bool,
         "background?": (str, list),
+        "finder?": dict,
         "frames": int,
     },
     "keypoints": {

@@ -1,10 +1,10 @@
-"""``predict --crop``: cut the moving subjects out of a recording, or reuse earlier crops."""
+"""``predict --crop``: cut the subjects out of a recording, or reuse earlier crops."""
 
 from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -14,6 +14,7 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import report_skipped
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
+from components.data.subjects.find import finder_config
 from registry.io.atomic import atomic_write
 from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
@@ -24,9 +25,15 @@ FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files
 
 
 def crop_recording(
-    path: Path, folder: Path, size: int, crop_scale: float | None, regions: Regions | None = None
+    path: Path,
+    folder: Path,
+    size: int,
+    crop_scale: float | None,
+    regions: Regions | None = None,
+    finder: str | Mapping[str, Any] | None = None,
+    subject: str | None = None,
 ) -> dict[str, Exception]:
-    """Crop a recording to its moving subjects, as ``keypoint-zoo prepare video`` does.
+    """Crop a recording to its subjects, as ``keypoint-zoo prepare video`` does.
 
     Args:
         path: a video, a folder of frames, or a folder of either.
@@ -34,7 +41,7 @@ def crop_recording(
             unless a recording has changed since.
         size: side of the stored crops.
         crop_scale: side of a crop in lengths of its subject; None for the default.
-        regions: in which to look for the subjects. Crops of other regions are made again.
+        regions, finder, subject: as for ``readers/video``. With others, the crops are made again.
 
     Returns:
         For each recording of a folder that has no crops, an error that says why.
@@ -43,15 +50,19 @@ def crop_recording(
     from registry.build import build
 
     wanted = str(path.absolute()), crop_scale or DEFAULT_CROP_SCALE
-    options: dict[str, Any] = dict(zip(("raw", "crop_scale"), wanted))
-    if regions is not None:
-        options["regions"] = regions.to_dict()
+    search = {
+        "regions": regions and regions.to_dict(),
+        "finder": finder and finder_config(finder),
+        "subject": subject,
+    }
+    search = {key: value for key, value in search.items() if value is not None}
+    options: dict[str, Any] = dict(zip(("raw", "crop_scale"), wanted)) | search
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
     read = [file for clip in reader.recordings for file in clip.paths]
     read += map(Path, reader.left_out.errors)
     # --out may lie inside the input folder
     reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
-    _discard_outdated_crops(folder, path, reader.recordings, regions)
+    _discard_outdated_crops(folder, path, reader.recordings, search)
     store = None
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)
@@ -98,16 +109,16 @@ def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
 
 
 def _discard_outdated_crops(
-    folder: Path, input_path: Path, recordings: Sequence[Clip], regions: Regions | None
+    folder: Path, input_path: Path, recordings: Sequence[Clip], search: Mapping[str, Any]
 ) -> None:
-    """Delete the crops of an input whose files or regions have changed; record its state."""
+    """Delete the crops of an input whose files or options have changed; record its state."""
     clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
     # The paths count too, because they name the clips and the frames.
     content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
     # Earlier releases cropped these in another orientation, and their fingerprints must differ.
     is_reoriented = any(map(_is_mirrored_or_oblique, recordings))
     content += " as displayed" * is_reoriented
-    content += ascii(regions.to_dict()) if regions else ""
+    content += "".join(map(ascii, search.values()))
     prefix = f"{str(input_path.absolute())!a} "
     fingerprint = prefix + hashlib.sha256(content.encode()).hexdigest()
     fingerprint_file = folder / FINGERPRINT_FILE
@@ -115,14 +126,10 @@ def _discard_outdated_crops(
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
         if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
             return
-        if (
-            is_reoriented
-            or regions
-            or stored != prefix + _former_digest(chain.from_iterable(clips))
-        ):
+        if is_reoriented or search or stored != prefix + _former_digest(chain.from_iterable(clips)):
             write_line(
-                f"{input_path} has changed since it was cropped, or its regions have, so it is "
-                "cropped again."
+                f"{input_path} has changed since it was cropped, or its regions, finder or "
+                "subject have, so it is cropped again."
             )
             for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
                 file.unlink()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
@@ -89,6 +89,8 @@ def animate(
     reference_frame: int | None = None,
     driving_box: Sequence[int] | None = None,
     face_model: str | Path | None = None,
+    finder: str | Mapping[str, Any] | None = None,
+    subject: str | None = None,
 ) -> AnimationResult:
     """Write a video in which an image moves like the driving video; frames are streamed.
 
@@ -107,7 +109,7 @@ def animate(
         side_by_side: show source, driving frame and result next to each other.
         adapt_scale: scale the motion by the spread of the source's landmarks over the video's.
         batch_size: frames in memory at a time.
-        crop: follow the video's moving subject, as ``prepare video`` does, and find the subject of
+        crop: follow the video's subject, as ``prepare video`` does, and find the subject of
             the image. If the model has layers, the subject also travels through the image. For a
             model of VoxCeleb, crop both to their faces instead.
         box: (left, top, width, height) in pixels: the part of the image to animate. Where faces
@@ -118,6 +120,7 @@ def animate(
         driving_box: like ``box``, it chooses the face of the driving video.
         face_model: a portrait model, with whose face finder both inputs are cropped as in VoxCeleb.
             It implies ``crop``, which by itself uses ``flow-portraits``.
+        finder, subject: as for ``zoo.predict``; they concern the video, and imply ``crop``.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not animate images.
@@ -138,6 +141,12 @@ def animate(
     # A subclass with a driver of its own finds its faces itself.
     is_portrait = isinstance(model, Portrait) and is_relative and not own_method(model, "driver")
     is_face_model = expects_face_crops(model) and renders.working_size is None
+    if finder is not None or subject is not None:
+        if is_portrait or is_face_model or face_model is not None:
+            raise ConfigError(
+                "--finder and --subject do not look for faces. Choose a face with --driving-box."
+            )
+        crop = True
     crops_faces = not is_portrait and (face_model is not None or (crop and is_face_model))
     if is_portrait and face_model is not None:
         raise ConfigError(f"{ref} has its own face finder. Leave out --face-model.")
@@ -166,9 +175,8 @@ def animate(
     else:
         crop_scale = model.ood_detector.room if model.ood_detector else None
         follows = crop and not is_portrait  # a portrait follows its face in any case
-        windows = (
-            SubjectWindows(driving, video.fps, crop_scale, video.background) if follows else None
-        )
+        search = crop_scale, video.background, finder or model.preprocess.finder, subject
+        windows = SubjectWindows(driving, video.fps, *search) if follows else None
         canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
         own_size = renders.driver is not None and renders.working_size is not None
         inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)

@@ -21,6 +21,7 @@ from torch.nn.functional import interpolate
 from components._compat.rendering import drawing_method, iter_released_forecast
 from components.data.media.resize import Crop, check_crop
 from components.data.media.transparency import Colour
+from components.data.motion.windows import window_around
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, need
 from registry.errors import ConfigError
@@ -231,12 +232,6 @@ class SquareCanvas(Canvas):
     ) -> Image:
         """Return a render, or a layer as the model has drawn it."""
         return to_uint8(need(outputs if layer == "render" else outputs.layers, layer)[row])
-
-
-def window_around(centre: Sequence[float], size: Sequence[float]) -> Crop:
-    """Return the window of whole pixels with this centre (x, y) and size (width, height)."""
-    width, height = round(size[0]), round(size[1])
-    return round(centre[0] - width / 2), round(centre[1] - height / 2), width, height
 
 
 def _to_frame(image: Tensor) -> Image:

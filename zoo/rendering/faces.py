@@ -12,13 +12,14 @@ import torch
 from torch import Tensor
 
 from components.data.media.resize import Crop, check_crop
+from components.data.motion.windows import window_around
 from components.pipelines.portrait import Portrait
 from components.steps.portrait.clip_survey import Clip, survey_clip
 from components.steps.portrait.face_finding import NO_FACE, Box
 from components.steps.portrait.reference_frame import Reference, choose_reference
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line, write_status
-from zoo.rendering.canvas import Canvas, Drawing, to_crop, window_around
+from zoo.rendering.canvas import Canvas, Drawing, to_crop
 from zoo.rendering.display_aspect import Image
 from zoo.rendering.driving import DrivingVideo
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
+from typing import Any
 
 import cv2
 import numpy as np
@@ -12,18 +15,25 @@ import numpy as np
 from components.data.media.displayed import iter_displayed
 from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_image
 from components.data.media.transparency import Colour
-from components.data.motion.autocrop import autocrop
-from components.data.motion.blobs import mask_blobs
-from components.data.motion.foreground import downscale, subtract_background
+from components.data.motion.windows import box_centers, window_around
+from components.data.subjects.find import (
+    DEFAULT_FINDER,
+    find_subjects,
+    finder_config,
+    locate_subject,
+)
+from components.data.subjects.footage import Footage
+from registry.build import build
 from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line
-from zoo.rendering.canvas import Canvas, window_around
+from registry.subjects import Prompt
+from zoo.rendering.canvas import Canvas
 from zoo.rendering.display_aspect import Image
 
 
 class SubjectWindows:
-    """The square windows around the moving subject of a video, as ``prepare video`` places them.
+    """The square windows around the subject of a video, as ``prepare video`` places them.
 
     Where no subject is visible, the window stays where it was.
 
@@ -32,66 +42,78 @@ class SubjectWindows:
         fps: its frames per second.
         crop_scale: side of a window in lengths of its subject; None for the default.
         background: the colour behind transparent pixels; None for the stored ones.
+        finder, subject: as for ``zoo.predict``.
 
     Raises:
-        ValueError: no subject moves through the video, or several at a time.
+        ValueError: the video has no subject, or several at a time.
     """
 
     def __init__(
-        self, path: Path, fps: float, crop_scale: float | None, background: Colour | None = WHITE
+        self,
+        path: Path,
+        fps: float,
+        crop_scale: float | None,
+        background: Colour | None = WHITE,
+        finder: str | Mapping[str, Any] | None = None,
+        subject: str | None = None,
     ) -> None:
-        found = autocrop(
-            lambda: iter_displayed(path, set(), background), fps, crop_scale or DEFAULT_CROP_SCALE
-        )
-        if found.crops is None:
+        self._finder = build(finder_config(finder or DEFAULT_FINDER), "finder", "detectors")
+        prompt = None if subject is None else Prompt.parse(subject)
+        self._crop_scale = crop_scale or DEFAULT_CROP_SCALE
+        read = partial(iter_displayed, path, set(), background)
+        with contextlib.closing(Footage(read, fps, self._crop_scale, prompt)) as footage:
+            self._found = found = find_subjects(self._finder, footage)
+        if not found.tracks:
             raise ValueError(
                 f"--crop finds no subject to follow in '{path}': {' '.join(found.notes)} Leave "
                 "out --crop."
             )
-        crops = sorted(found.crops, key=lambda crop: crop.start)
-        if any(a.start + len(a.boxes) > b.start for a, b in pairwise(crops)):
+        tracks = sorted(found.tracks, key=lambda track: track.start)
+        if any(a.frames.stop > b.start for a, b in pairwise(tracks)):
             raise ValueError(
-                f"--crop follows one subject, but several move at a time in '{path}'. Give a video "
-                "of one."
+                f"--crop follows one subject, but several move at a time in '{path}'. Choose one "
+                "with --subject X,Y."
             )
         for note in found.notes:
             write_line(f"{path}: {note}")
-        self._boxes = np.tile(crops[0].boxes[0], (found.frames, 1))
-        for crop in crops:
-            self._boxes[crop.start :] = crop.boxes[-1]
-            self._boxes[crop.start : crop.start + len(crop.boxes)] = crop.boxes
-        self._scene, self._threshold = found.scene, found.threshold
+        self._boxes = np.empty((footage.num_frames, 4))
+        for track in tracks:
+            assert track.crops is not None
+            if track is tracks[0]:
+                self._boxes[:] = track.crops[0]
+            self._boxes[track.start :] = track.crops[-1]
+            self._boxes[track.start : track.frames.stop] = track.crops
         self._shape = next(iter_displayed(path, set())).shape
 
     def window(self, number: int) -> Crop:
         """Return the window (left, top, width, height) of a frame."""
-        left, top, width, height = self._boxes[number].tolist()
-        return window_around((left + width / 2, top + height / 2), (width, height))
+        box = self._boxes[number]
+        return window_around(box_centers(box).tolist(), box[2:].tolist())
 
     def cut(self, number: int, frame: Image, side: ImageSize) -> Image:
         """Return the window of a frame as (side, side, 3)."""
         return fit_image(frame, side, crop=self.window(number), border=cv2.BORDER_REPLICATE)[0]
 
     def find(self, picture: Image) -> Canvas:
-        """Return a picture of the video's scene, with the window around its subject.
+        """Return a picture, with the window around its subject.
 
         Raises:
-            ValueError: the picture shows another scene, or no subject.
+            ValueError: the finder sees no subject in it.
         """
         window = self.window(0)
         if picture.shape == self._shape and not np.ptp(self._boxes, axis=0).any():
             return Canvas(picture, window, cv2.BORDER_REPLICATE)
-        if picture.shape == self._shape and self._scene is not None:
-            small = downscale(picture)
-            scale = picture.shape[1] / small.shape[1]
-            blobs = mask_blobs(subtract_background(small, self._scene, self._threshold).mask)
-            if blobs and scale * max(blobs[0].width, blobs[0].height) < 1.5 * window[2]:
-                centre = scale * (blobs[0].x + 0.5), scale * (blobs[0].y + 0.5)
-                return Canvas(picture, window_around(centre, window[2:]), cv2.BORDER_REPLICATE)
-        raise ValueError(
-            "--crop finds the subject only in a picture of the video's own scene and size. Say "
-            "where it is with --box LEFT TOP WIDTH HEIGHT: a square somewhat wider than it is long."
-        )
+        box = locate_subject(self._finder, self._found, picture)
+        is_same_scene = self._found.locate is not None
+        if box is None or (is_same_scene and picture.shape != self._shape):
+            what = "only in a picture of the video's own scene and size"
+            raise ValueError(
+                f"--crop finds the subject {what if is_same_scene else 'nowhere in the picture'}. "
+                "Say where it is with --box LEFT TOP WIDTH HEIGHT: a square somewhat wider than it "
+                "is long."
+            )
+        size = window[2:] if is_same_scene else (self._crop_scale * max(box[2:]),) * 2
+        return Canvas(picture, window_around(box_centers(box).tolist(), size), cv2.BORDER_REPLICATE)
 
     def destination(self, number: int, canvas: Canvas, initial: int | None) -> Sequence[float]:
         """Return where the centre of a canvas's window goes in a frame, (x, y) in its pixels.
@@ -102,14 +124,10 @@ class SubjectWindows:
             initial: the frame in which the subject is where the source has it; it then travels
                 as far as the video's, in its own lengths. None: to the same part of the picture.
         """
-        centre = _centre(self.window(number))
+        centre = box_centers(self.window(number))
         if initial is None:
             return list(centre * canvas.picture.shape[1::-1] / self._shape[1::-1])
         start = self.window(initial)
         return list(
-            _centre(canvas.window) + (centre - _centre(start)) * canvas.window[2] / start[2]
+            box_centers(canvas.window) + (centre - box_centers(start)) * canvas.window[2] / start[2]
         )
-
-
-def _centre(window: Crop) -> np.ndarray:
-    return np.add(window[:2], np.divide(window[2:], 2))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 
 from components.data.motion.background import NOISE_LEVEL
+from components.data.motion.medians import masked_median_image
 from registry.protocols import InstanceDetector
 from registry.type_aliases import Array
 
@@ -39,12 +40,11 @@ def erase_animals(frames: Sequence[tuple[Array, Array]]) -> Array | None:
             free[top : bottom + 1, left : right + 1] = False
     if not (counts := is_free.sum(axis=0)).all():
         return None
-    ranked = np.sort(np.where(is_free[..., None], images, np.int16(256)), axis=0)
-    arena = np.take_along_axis(ranked, (counts[None, ..., None] - 1) // 2, axis=0)[0]
+    arena = masked_median_image(images, is_free)
     # A pixel that only one frame shows agrees with itself.
     is_same = (np.abs(images - arena).max(axis=-1) <= 2 * NOISE_LEVEL)[is_free & (counts > 2)]
     is_static = is_same.size > counts.size and is_same.mean() >= MIN_STATIC_SHARE
-    return arena.astype(np.uint8) if is_static else None
+    return arena if is_static else None
 
 
 def best_scores(detector: InstanceDetector, images: Iterable[Array], zoom: float = 1.0) -> Array:

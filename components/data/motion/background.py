@@ -10,6 +10,7 @@ from typing import NamedTuple, TypeVar
 import cv2
 import numpy as np
 
+from components.data.motion.medians import masked_median_image
 from registry.type_aliases import Array
 
 T = TypeVar("T")
@@ -83,12 +84,9 @@ def estimate_clip_background(read: Callable[[int], Array], windows: Array) -> Ba
             borderMode=cv2.BORDER_CONSTANT, borderValue=(UNOBSERVED,) * 3,
         )  # fmt: skip
     aligned[aligned > 255] = UNOBSERVED  # includes pixels interpolated with the border
-    count = (aligned[..., :1] < UNOBSERVED).sum(axis=0)
-    ordered = np.sort(aligned.reshape(len(frames), -1).T, axis=1).reshape(*aligned.shape[1:], -1)
-    middle = np.maximum(count - 1, 0)[..., None] // 2
-    median = np.take_along_axis(ordered, np.broadcast_to(middle, (*count.shape[:2], 3, 1)), -1)
-    observed = (count[..., 0] > 0).astype(np.uint8)
-    image = np.where(observed[..., None] > 0, median[..., 0], 0).astype(np.uint8)
+    is_observed = aligned[..., 0] < UNOBSERVED
+    observed = is_observed.any(axis=0).astype(np.uint8)
+    image = masked_median_image(aligned, is_observed)
     return background._replace(
         image=inpaint_foreground(image, aligned, observed), observed=observed
     )

@@ -16,10 +16,20 @@ from components.data.motion.blobs import (
     Blob,
 )
 from components.data.motion.foreground import MIN_CONTRAST, edge_strength, find_blobs
+from components.data.motion.medians import median_image
 from registry.type_aliases import Array
 
 CORNER_CELL_SIZE = 40  # pixels; corners are detected in each cell of a grid
+MIN_POINTS = 8
+MAX_ERROR = 1.0  # pixels by which a point of the background may miss the transform
+MIN_INLIER_SHARE = 0.3
+MIN_SPREAD = 0.4  # of the frame's area, which the points of the background must enclose
+EDGE_CELL_SIZE = 16  # pixels of a square in which two frames' edges are compared
+MIN_EDGE_STRENGTH = 6.0  # grey levels, on average in a square; less may be noise
+MAX_EDGE_CHANGE = 0.2  # of their strength, if they have not moved
+MIN_UNCHANGED_SHARE = 0.4  # of the squares with edges; with more, the camera has not moved
 MAX_STATIC_SHIFT = 0.01  # of the width; a camera that moves less counts as static
+MAX_STATIC_STEP = 0.005  # the same from one frame to the next
 
 
 def camera_motion(frames: Array) -> float:
@@ -29,17 +39,44 @@ def camera_motion(frames: Array) -> float:
     frames cannot be aligned.
     """
     reference = frames[len(frames) // 2]
-    shifts = []
-    for frame in frames[:: max(len(frames) // 20, 1)]:
-        transform = estimate_alignment(reference, frame)
-        if transform is None:
-            continue
-        if not _aligns_edges(reference, frame, transform):
-            transform = np.eye(2, 3)
-        height, width = frame.shape[:2]
-        corners = np.array([[0, 0, 1], [width, 0, 1], [0, height, 1], [width, height, 1]])
-        shifts.append(np.linalg.norm(corners @ transform.T - corners[:, :2], axis=1).mean() / width)
-    return float(np.percentile(shifts, 90)) if shifts else 0.0
+    return typical_shift((reference, frame) for frame in frames[:: max(len(frames) // 20, 1)])
+
+
+def typical_shift(pairs: Iterable[tuple[Array, Array]], percentile: float = 90) -> float:
+    """Return a percentile of `background_shift` over those pairs that can be aligned, or 0."""
+    shifts = [shift for pair in pairs if (shift := background_shift(*pair)) is not None]
+    return float(np.percentile(shifts, percentile)) if shifts else 0.0
+
+
+def background_shift(first: Array, second: Array) -> float | None:
+    """Return how far the frame's corners move with the background, as a fraction of its width.
+
+    It is None if the frames cannot be aligned.
+    """
+    if _unchanged_share(first, second) > MIN_UNCHANGED_SHARE:
+        return 0.0
+    fit = _fit_similarity(*_track_corners(first, second))
+    if fit is None:
+        return None
+    transform, inliers = fit
+    height, width = first.shape[:2]
+    # what covers less of the frame is a subject before a plain background
+    is_spread = cv2.contourArea(cv2.convexHull(inliers)) > MIN_SPREAD * height * width
+    if not (is_spread and _aligns_edges(first, second, transform)):
+        return 0.0
+    corners = np.array([[0, 0, 1], [width, 0, 1], [0, height, 1], [width, height, 1]])
+    return float(np.linalg.norm(corners @ transform.T - corners[:, :2], axis=1).mean() / width)
+
+
+def _unchanged_share(first: Array, second: Array) -> float:
+    """Return the share of a frame's edges that another frame has in the same places."""
+    edges, others = edge_strength(first), edge_strength(second)
+    size = tuple(max(side // EDGE_CELL_SIZE, 1) for side in edges.shape[::-1])
+    strength = cv2.resize(edges + others, size, interpolation=cv2.INTER_AREA) / 2
+    change = cv2.resize(np.abs(edges - others), size, interpolation=cv2.INTER_AREA)
+    has_edges = strength > MIN_EDGE_STRENGTH
+    is_unchanged = change < MAX_EDGE_CHANGE * strength
+    return float((has_edges & is_unchanged).sum() / max(has_edges.sum(), 1))
 
 
 def _aligns_edges(first: Array, second: Array, transform: Array) -> bool:
@@ -55,28 +92,50 @@ def _aligns_edges(first: Array, second: Array, transform: Array) -> bool:
 
 def estimate_alignment(first: Array, second: Array) -> Array | None:
     """Return the similarity transform (2, 3) from one frame to another; None if there is none."""
+    fit = _fit_similarity(*_track_corners(first, second))
+    return None if fit is None else fit[0]
+
+
+def estimate_homography(first: Array, second: Array) -> Array | None:
+    """Return the homography (3, 3) of the background from one frame to the next, or None."""
+    points, tracked = _track_corners(first, second)
+    if len(points) < MIN_POINTS:
+        return None
+    homography, inliers = cv2.findHomography(points, tracked, cv2.RANSAC, MAX_ERROR)
+    return homography if homography is not None and inliers.mean() > MIN_INLIER_SHARE else None
+
+
+def _fit_similarity(points: Array, tracked: Array) -> tuple[Array, Array] | None:
+    """Return the transform (2, 3) that most points (N, 1, 2) follow, and these points."""
+    if len(points) < MIN_POINTS:
+        return None
+    transform, inliers = cv2.estimateAffinePartial2D(
+        points, tracked, ransacReprojThreshold=MAX_ERROR
+    )
+    if transform is None or inliers.mean() <= MIN_INLIER_SHARE:
+        return None
+    return transform, points[inliers.ravel() > 0]
+
+
+def _track_corners(first: Array, second: Array) -> tuple[Array, Array]:
+    """Return corners (N, 1, 2) of one frame, and their places in another."""
     gray: list[Any] = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY) for frame in (first, second)]
     # corners from every cell, because the strongest ones often lie on the subject
     height, width = gray[0].shape
-    cell_corners = []
+    cell_corners = [np.empty((0, 1, 2), np.float32)]
     for top in range(0, height, CORNER_CELL_SIZE):
         for left in range(0, width, CORNER_CELL_SIZE):
             cell = gray[0][top : top + CORNER_CELL_SIZE, left : left + CORNER_CELL_SIZE]
             corners = cv2.goodFeaturesToTrack(cell, 4, 0.05, 6)
             if corners is not None:
-                cell_corners.append(corners + np.array([left, top], np.float32))
-    if sum(map(len, cell_corners)) < 8:
-        return None
+                cell_corners.append(corners.reshape(-1, 1, 2) + np.array([left, top], np.float32))
     points = np.concatenate(cell_corners)
+    if not len(points):
+        return points, points
     lucas_kanade: Any = cv2.calcOpticalFlowPyrLK  # its type stub does not allow None
-    tracked_points, status, _ = lucas_kanade(*gray, points, None, winSize=(31, 31), maxLevel=4)
-    valid = status.ravel() == 1
-    if valid.sum() < 8:
-        return None
-    transform, inliers = cv2.estimateAffinePartial2D(
-        points[valid], tracked_points[valid], ransacReprojThreshold=1.0
-    )
-    return transform if transform is not None and inliers.mean() > 0.3 else None
+    tracked, status, _ = lucas_kanade(*gray, points, None, winSize=(31, 31), maxLevel=4)
+    is_tracked = status.ravel() == 1
+    return points[is_tracked], tracked[is_tracked]
 
 
 def camera_compensated_blobs(frames: Iterable[Array], fps: float) -> Iterator[list[Blob]]:
@@ -109,7 +168,7 @@ def camera_compensated_blobs(frames: Iterable[Array], fps: float) -> Iterator[li
                             cv2.warpAffine(neighbour, transform, size, borderMode=border)
                         )
             if aligned:
-                background = np.median(aligned, axis=0).astype(np.uint8)
+                background = median_image(np.stack(aligned))
                 blobs = find_blobs(frame, background, 2 * MIN_CONTRAST)
         yield blobs
         index += 1

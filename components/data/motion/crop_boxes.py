@@ -6,13 +6,13 @@ of its bounding box.
 
 from __future__ import annotations
 
-import cv2
 import numpy as np
 
 from components.data.motion.subject_tracks import (
     Track,
     subject_length,
 )
+from components.data.motion.windows import boxes_around, smooth
 from registry.type_aliases import Array
 
 # Pixels around a subject. Tails, legs and antennae are thinner than a downscaled pixel, so only the
@@ -63,9 +63,7 @@ def track_boxes(
         return _clamp_squares(static_center, max(side, 1.1 * extent, min(size) * 2 / 3), size, 1.0)
     if extent < 1.7 * length:
         return _clamp_squares(static_center, max(side, 1.1 * extent), size)
-    sigma = max(0.3 * fps, 0.5)
-    kernel = cv2.getGaussianKernel(2 * round(4 * sigma) + 1, sigma)
-    smoothed = cv2.sepFilter2D(path, -1, np.ones(1), kernel, borderType=cv2.BORDER_REPLICATE)
+    smoothed = smooth(path, max(0.3 * fps, 0.5))
     return _clamp_squares(path + np.clip(smoothed - path, -side / 16, side / 16), side, size)
 
 
@@ -76,5 +74,5 @@ def _clamp_squares(
     side = min(side, float(max(size)))
     max_center = np.maximum(np.array(size) - side / 2, side / 2)
     shift = np.clip(centers, side / 2, max_center) - centers
-    corners = centers + np.clip(shift, -side * max_shift, side * max_shift) - side / 2
-    return np.hstack((corners, np.full((len(centers), 2), side)))
+    shift = np.clip(shift, -side * max_shift, side * max_shift)
+    return boxes_around(centers + shift, np.array([side]))

@@ -26,6 +26,7 @@ from components.data.motion.lighting import (
     find_sharp_regions,
     has_soft_outline,
 )
+from components.data.motion.medians import median_image
 from registry.type_aliases import Array
 
 ANALYSIS_SIZE = 320  # pixels, the longer side of the frames that are analysed
@@ -89,7 +90,7 @@ def estimate_background(frames: Array) -> tuple[Array, float]:
     if all(squeeze_gray(frame).ndim == 2 for frame in frames):
         frames = np.ascontiguousarray(frames[..., 0])
     bands = [slice(top, top + _BAND_HEIGHT) for top in range(0, frames.shape[1], _BAND_HEIGHT)]
-    background = np.concatenate([_median(frames[:, band]) for band in bands])
+    background = np.concatenate([median_image(frames[:, band]) for band in bands])
     threshold = MIN_CONTRAST + 6 * _median_difference(frames, background)
     for _ in range(4):
         ghosts = list(_find_ghosts(frames, background, threshold))
@@ -105,13 +106,6 @@ def estimate_background(frames: Array) -> tuple[Array, float]:
             values[~masks[:, covered]] = np.nan
             background[band][covered] = np.nanmedian(values, axis=0).astype(np.uint8)
     return expand_gray(background), threshold
-
-
-def _median(frames: Array) -> Array:
-    """Return the median of uint8 frames, rounded down; a radix sort is faster than `np.median`."""
-    ordered = np.sort(frames.reshape(len(frames), -1).T.copy(), kind="stable")
-    total = ordered[:, (len(frames) - 1) // 2].astype(np.uint16) + ordered[:, len(frames) // 2]
-    return np.asarray(total // 2, np.uint8).reshape(frames.shape[1:])
 
 
 def _median_difference(frames: Array, background: Array) -> float:

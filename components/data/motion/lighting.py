@@ -9,6 +9,7 @@ from __future__ import annotations
 import cv2
 import numpy as np
 
+from components.data.motion.medians import median_image
 from registry.type_aliases import Array
 
 GAIN_TOLERANCE = 0.03  # a smaller change of brightness is ignored
@@ -54,7 +55,7 @@ def equalize_brightness(frames: Array) -> Array:
     # without the dark ones, which may be the majority
     levels = np.mean(grids, axis=(1, 2, 3))
     is_lit = levels >= MIN_GAIN * np.percentile(levels, 90)
-    reference = np.median(np.array(grids)[is_lit], axis=0).astype(np.uint8)
+    reference = median_image(np.array(grids)[is_lit])
     count = 0
     for frame, grid in zip(frames, grids):
         gain = estimate_gain(grid, reference)

@@ -17,12 +17,14 @@ from components.visualization.text import title_strip
 NUM_COLUMNS, NUM_ROWS = 8, 4
 TILE_SIZE = 128  # pixels
 MAX_SHEETS = 20
+OUTLINE_COLOUR = (255, 230, 0)
 
 
 def write_contact_sheets(root: str | Path) -> list[Path]:
     """Write ``sheets/<clip>.png`` for the longest clips of a set, with evenly spaced frames.
 
-    Frames have the aspect ratio of the recording. Keypoints are drawn where they are annotated.
+    Frames have the aspect ratio of the recording. Keypoints are drawn where they are annotated,
+    and the outline of the subject where a finder has drawn one.
     """
     store = FrameStore(root, TILE_SIZE)
     longest = np.sort(np.argsort(-store.lengths, kind="stable")[:MAX_SHEETS])
@@ -41,6 +43,13 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
     return paths
 
 
+def draw_outline(image: np.ndarray, mask: np.ndarray) -> np.ndarray:
+    """Return an image (H, W, 3) uint8 with a line around its mask (H, W), from 0 to 1."""
+    inside = (mask >= 0.5).astype(np.uint8)
+    is_outline = cv2.dilate(inside, np.ones((3, 3), np.uint8)) > inside
+    return np.where(is_outline[..., None], np.array(OUTLINE_COLOUR, np.uint8), image)
+
+
 def _blank_tile() -> np.ndarray:
     return np.full((TILE_SIZE, TILE_SIZE, 3), 255, np.uint8)
 
@@ -52,6 +61,8 @@ def _draw_tile(store: FrameStore, clip: int, t: int) -> np.ndarray:
     width, height = size.tolist()
     left, top = (TILE_SIZE - width) // 2, (TILE_SIZE - height) // 2
     image = cv2.resize(store.image(clip, t), (width, height), interpolation=cv2.INTER_AREA)
+    if (mask := store.subject_mask(clip, t, (height, width))) is not None:
+        image = draw_outline(image, mask)
     tile = _blank_tile()
     tile[top : top + height, left : left + width] = image
     xy, annotated = store.points(clip, t)

@@ -9,12 +9,17 @@ A prepared set is a folder with ``frames.sqlite``; any SQLite client can show it
     scenes  clip, width, height, image   the static background, if it is known
     sizes   clip, width, height   of the original frames, if they all have one size
     timestamps  file, seconds     of all frames of a video that has times; little-endian float64
+    findings  clip, record        JSON: finder, camera_moves, rough_masks, and its doubt
+    subjects  frame, mask, camera the finder's result in a frame; either may be NULL
 
 Frames of a clip have consecutive numbers from ``first`` on. ``image`` is a square JPEG or PNG that
 shows the rectangle (left, top, width, height) of the original image, ``checksum`` its CRC-32;
 ``points`` is JSON, a row [x, y, flag] per keypoint in pixels of the original image, centres at
 integers, with COCO's flags, or NULL where nothing is annotated. Sets of poses have no images. A
-scene's image shows the whole original frame, downscaled from this width and height.
+scene's image shows the whole original frame, downscaled from this width and height. A ``mask`` is a
+black and white PNG of the same rectangle as its frame's image. ``camera`` is a homography of nine
+little-endian float64, row by row, which takes the background from the recording's previous frame to
+this one, in pixels of the original image.
 """
 
 from __future__ import annotations
@@ -43,6 +48,8 @@ OPTIONAL_TABLES = (
     "CREATE TABLE IF NOT EXISTS sizes (clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER)",
     "CREATE TABLE IF NOT EXISTS timestamps (file TEXT PRIMARY KEY, seconds BLOB)",
     "CREATE TABLE IF NOT EXISTS recordings (file TEXT PRIMARY KEY, digest TEXT)",
+    "CREATE TABLE IF NOT EXISTS findings (clip INTEGER PRIMARY KEY, record TEXT)",
+    "CREATE TABLE IF NOT EXISTS subjects (frame INTEGER PRIMARY KEY, mask BLOB, camera BLOB)",
 )
 INCOMPLETE_MESSAGE = (
     "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."

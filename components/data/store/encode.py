@@ -20,12 +20,13 @@ from components.data.media.resize import fit_image, source_window
 from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.sources.find_clips import RecordedClip
 from components.data.store.database import open_database
+from components.data.store.subject_tables import encode_subject
 from registry.raw import RawClip
 
 JPEG_OPTIONS = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
 MAX_BUFFERED_ROWS = 256
 
-Row = tuple[Any, ...]  # of the table frames, without its number
+Row = tuple[Any, ...]  # of the table frames without its number, and then mask and camera
 
 
 class RowBuffer:
@@ -135,7 +136,8 @@ def encode_clip(
                 continue
             data = _encode_image(resized, suffix)
             checksum = zlib.crc32(data)
-        rows.append((name, *window, data, checksum, encode_points(clip, t)))
+        subject = encode_subject(clip, t, window, size)
+        rows.append((name, *window, data, checksum, encode_points(clip, t), *subject))
     if length > num_read and not skipped:
         skipped.append((clip.name, f"{length - num_read} of its {length} frames are missing"))
     if not rows:  # one entry, under the name by which a resumed run recognizes the clip

@@ -52,6 +52,8 @@ from components.data.store.database import (
     is_prepared,
     prepare_hint,
 )
+from components.data.store.subject_tables import decode_mask
+from components.data.subjects.find import MOTION_FINDER
 from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair
 from registry.runtime import shell
@@ -232,7 +234,7 @@ class FrameStore:
         return record
 
     def describe_framing(self) -> Framing:
-        """Return `describe_fit`, and the background of those original files that still exist."""
+        """Return `describe_fit`, the finder, and the background of originals that still exist."""
         record = self.describe_fit()
         ends = np.cumsum(self.lengths)
         numbers = np.array(sample_indices(int(ends[-1])))
@@ -243,6 +245,8 @@ class FrameStore:
         videos = [file for file in recordings if file.is_file() and is_video(file)]
         if background := find_background([*filter(None, files), *videos]):
             record["background"] = background
+        if finder := self._describe_finder():
+            record["finder"] = finder
         return record
 
     @property
@@ -452,6 +456,41 @@ class FrameStore:
             return None
         rgb = cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
         return Background(rgb, np.ones(rgb.shape[:2], np.uint8), 0.0, 0.0, row[0] / rgb.shape[1])
+
+    def finding(self, clip: int) -> dict[str, Any]:
+        """Return what the subject finder has said of a clip; nothing if there was none."""
+        row = self._optional_row("findings", "record", "clip", int(self._clips["number"][clip]))
+        return {} if row is None else dict(json.loads(row[0]))
+
+    def subject_mask(self, clip: int, t: int, size: ImageSize | None = None) -> Array | None:
+        """Return the finder's mask of a frame, (H, W) float32 from 0 to 1; None without one.
+
+        It shows the same as `image`, at its size unless another is given.
+        """
+        row = self._optional_row("subjects", "mask", "frame", int(self._clips["first"][clip]) + t)
+        if row is None or row[0] is None:
+            return None
+        return decode_mask(row[0], as_pair(size or self.image_size)[::-1])
+
+    def camera_step(self, clip: int, t: int) -> Array | None:
+        """Return the homography (3, 3) of the background from the previous frame, if it is known.
+
+        It maps pixels of the original frames. A static camera has none.
+        """
+        row = self._optional_row("subjects", "camera", "frame", int(self._clips["first"][clip]) + t)
+        return None if row is None or row[0] is None else np.frombuffer(row[0], "<f8").reshape(3, 3)
+
+    def _describe_finder(self) -> dict[str, Any] | None:
+        """Return the config of the finder that was chosen, or that all clips came from."""
+        if self.crop_scale is None:
+            return None
+        if chosen := self.about.get("options", {}).get("finder"):
+            return dict(chosen)
+        names = {
+            self.finding(clip).get("finder", MOTION_FINDER) for clip in range(len(self._clips))
+        }
+        # a model of a static camera may later meet a moving one, so it leaves the choice open
+        return {"type": names.pop()} if len(names) == 1 and MOTION_FINDER not in names else None
 
     def recording_size(self, clip: int) -> tuple[int, int] | None:
         """Return (width, height) of a clip's original frames; None if unknown or not constant."""

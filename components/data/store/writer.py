@@ -32,6 +32,7 @@ from components.data.store.database import (
 )
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.repeat import Comparison
+from components.data.store.subject_tables import read_finders
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
@@ -121,6 +122,8 @@ def prepare(
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
+            if hasattr(reader, "earlier_finders"):  # so that the clips of the set come out again
+                reader.earlier_finders = read_finders(database)
             comparison = Comparison(database, out, reader.own_recordings)
             pending = comparison.iter_new(reader.clips())
             with _spool_folder(spool_dir), _make_mapper(workers, world_size) as mapper:
@@ -275,8 +278,12 @@ def _insert_clips(
 def _insert_clip(
     database: sqlite3.Connection, clip: RawClip, encoded: EncodedClip, number: int, first_frame: int
 ) -> None:
-    frames = ((first_frame + t, *row) for t, row in enumerate(encoded.rows.drain()))
-    database.executemany("INSERT INTO frames VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", frames)
+    for frame, (*columns, mask, camera) in enumerate(encoded.rows.drain(), first_frame):
+        database.execute("INSERT INTO frames VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", (frame, *columns))
+        if mask or camera:
+            database.execute("INSERT INTO subjects VALUES (?, ?, ?)", (frame, mask, camera))
+    if clip.finding is not None:
+        database.execute("INSERT INTO findings VALUES (?, ?)", (number, json.dumps(clip.finding)))
     database.execute("DELETE FROM about WHERE key = 'complete'")
     row = (number, clip.name, clip.split, clip.identity, clip.file, first_frame, len(encoded.rows))
     database.execute("INSERT INTO clips VALUES (?, ?, ?, ?, ?, ?, ?)", row)

@@ -13,6 +13,7 @@ from components.ops.backend.float64 import to_float64
 MIN_FOREGROUND = 1e-3  # so that an image without the object still has landmarks
 NUM_BORDER_NEIGHBOURS = 5
 NUM_CLUSTER_ITERATIONS = 10
+MASK_RIDGE = 0.03  # of the features' mean variance
 FOREGROUND_MARGIN = 5.0  # logit of the mean foreground patch; that of the background is minus this
 
 
@@ -63,6 +64,23 @@ def foreground_classifier(features: Tensor) -> tuple[Tensor, Tensor]:
     if not is_foreground.any():
         raise ValueError("nothing in the images differs from their borders")
     return weight, bias
+
+
+def mask_classifier(features: Tensor, shares: Tensor) -> tuple[Tensor, Tensor]:
+    """Return a linear classifier of patches whose logit is positive where masks cover them.
+
+    It is a ridge regression, which errors in some of the masks hardly disturb.
+
+    Shapes:
+        (N, C), (N,) from 0 to 1 -> weight (C,), bias ()
+    """
+    mean, mean_share = features.mean(dim=0), shares.mean()
+    covariance = to_float64(torch.cov(features.T))
+    ridge = MASK_RIDGE * covariance.diagonal().mean() * torch.eye(len(covariance)).to(covariance)
+    cross = to_float64(features.T @ (shares - mean_share) / len(shares))
+    weight = torch.linalg.solve(covariance + ridge, cross).to(features.dtype).to(features.device)
+    gain = 2 * FOREGROUND_MARGIN
+    return gain * weight, gain * (mean_share - weight @ mean - 0.5)
 
 
 def part_prototypes(features: Tensor, count: int) -> Tensor:

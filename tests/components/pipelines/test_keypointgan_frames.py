@@ -15,7 +15,7 @@ from components.datasets.poses import Poses
 from components.losses.feature_reconstruction import find_unusual
 from components.losses.prior_centre import PriorCentre
 from components.rasterizers.limbs import Limbs
-from components.steps.still_landmarks import describe_still_landmarks
+from components.steps.still_landmarks import describe_stillness, predict_some
 from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.training.runner import train, train_and_evaluate
@@ -87,7 +87,7 @@ def test_it_tells_two_equal_hands_apart_and_opens_without_its_poses(options, tmp
         return Outputs(landmarks=Landmarks(xy=still.expand(len(images), -1, -1)))
 
     monkeypatch.setattr(pipeline, "predict", ignore)
-    warning = describe_still_landmarks(pipeline, job.datasets, 0)
+    warning = describe_stillness(predict_some(pipeline, job.datasets), job.datasets, 0)
     assert "hardly depend on the image" in warning
     assert "vary by 0.00 %" in warning
 

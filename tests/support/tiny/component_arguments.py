@@ -262,6 +262,10 @@ EXAMPLES = {
     ),
     "detectors/centernet": CENTERNET,
     "detectors/drawn_face": {},
+    "detectors/auto": {},
+    "detectors/features": dict(name="test_vit", weights="random", layers=(1,)),
+    "detectors/motion": {},
+    "detectors/sam2": dict(name="test_vit", weights="random", layers=(1,), interval=1.0),
     "pipelines/ensemble": ENSEMBLE,
     "pipelines/finetuning": dict(
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")

@@ -1,7 +1,13 @@
 """Generated recordings of an animal that walks over a floor."""
 
+import contextlib
+
 import cv2
 import numpy as np
+
+from components.data.subjects.find import find_subjects
+from components.data.subjects.footage import Footage
+from components.detectors.motion import Motion
 
 WIDTH, HEIGHT = 240, 180
 
@@ -29,3 +35,8 @@ def animal(image, x, y, size=12):
 def walk(t):
     """A path through the whole image."""
     return WIDTH / 2 + 80 * np.sin(t / 15), HEIGHT / 2 + 50 * np.cos(t / 10)
+
+
+def find_by_motion(read, fps=25.0):
+    with contextlib.closing(Footage(read, fps)) as footage:
+        return find_subjects(Motion(), footage)

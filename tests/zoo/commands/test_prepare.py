@@ -180,7 +180,7 @@ def test_images_of_several_sizes_are_no_recording(tmp_path, monkeypatch, capsys)
     Path("album/notes.txt").write_text("no picture")
     code, _, err = run_cli(capsys, "prepare", "video", "album", "--out", "set")
     assert code == 2
-    assert "the images of album have different sizes" in err
+    assert "the images have different sizes" in err
     whole = ("prepare", "video", "album", "--out", "set", "--set", "autocrop=false")
     assert run_cli(capsys, *whole)[0] == 0
     assert FrameStore("set", 16).lengths.tolist() == [2]

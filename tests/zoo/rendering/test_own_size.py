@@ -220,7 +220,7 @@ def test_a_plugin_for_0_5_0_draws_with_its_own_animator_and_edit(monkeypatch):
         ("animate run noise.png still --layer mask", "has no layer 'mask'"),
         ("animate run noise.png still --box 100 0 50 50", "extends beyond an image of 131 x 75"),
         ("animate run noise.png still --box 0 0 0 50", "must be left, top, width and height"),
-        ("animate run noise.png still --crop", "finds no subject to follow"),
+        ("animate run noise.png still --finder motion", "finds no subject to follow"),
     ],
 )
 def test_bad_options_get_one_error(line, message, capsys):

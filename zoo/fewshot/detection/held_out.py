@@ -15,6 +15,7 @@ import torch
 from torch import nn
 
 from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
+from components.data.motion.windows import detection_window
 from components.data.store.reader import FrameStore
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
@@ -111,9 +112,7 @@ def find_box(boxes: Array, center: Array, side: float) -> Crop | None:
 
 def to_window(box: Array) -> Crop:
     """Return left, top, width and height of centre x, y and side, as ``predict`` cuts it."""
-    side = max(round(float(box[2])), 2)
-    left, top = (round(float(coordinate) + (1 - side) / 2) for coordinate in box[:2])
-    return left, top, side, side
+    return detection_window(box[:2].tolist(), float(box[2]))
 
 
 def cut(image: Array, window: Crop, size: int) -> Array:

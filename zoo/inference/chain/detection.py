@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
+from components.data.motion.windows import detection_window
 from registry.assignment import match
 from registry.image_size import ImageSize
 from registry.instances import Detections
@@ -175,10 +176,8 @@ class TopDown:
     def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
         """Return the squares at the model's size; beyond the frame, its border is repeated."""
         crops, size, bilinear = [], self.image_size, self.thresholds.bilinear_crops
-        for center, exact_side in zip(detections.centers.tolist(), detections.sides.tolist()):
-            side = max(round(exact_side), 2)
-            left, top = (round(coordinate + (1 - side) / 2) for coordinate in center)
-            window = left, top, side, side
+        for center, side in zip(detections.centers.tolist(), detections.sides.tolist()):
+            window = detection_window(center, side)
             fitted = fit_image(
                 frame.image, size, "stretch", window, cv2.BORDER_REPLICATE, bilinear=bilinear
             )

@@ -16,38 +16,37 @@ from components.data.media.images import read_image
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
-from components.data.motion.autocrop import autocrop
 from components.data.motion.camera import estimate_alignment
 from components.data.motion.foreground import estimate_background
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import fit_ood_detector
-from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, floor, walk
+from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, find_by_motion, floor, walk
 from zoo.cli import main
 from zoo.inference.predict import predict
 
 
 def run_autocrop(frames, **options):
-    return autocrop(lambda: iter(frames), 25.0, **options)
+    return find_by_motion(lambda: iter(frames), 25.0, **options)
 
 
 def off_centre(crop, path, start=0):
     """How far the subject is from the center of its crop, in sides; (T,)."""
-    middles = crop.boxes[:, :2] + crop.boxes[:, 2:] / 2
+    middles = crop.crops[:, :2] + crop.crops[:, 2:] / 2
     known = np.array([path(crop.start + start + t) for t in range(len(middles))])
-    return np.abs(middles - known).max(axis=1) / crop.boxes[:, 2]
+    return np.abs(middles - known).max(axis=1) / crop.crops[:, 2]
 
 
 @pytest.mark.slow
 def test_the_crop_follows_one_thing():
     scene = floor()
     result = run_autocrop([animal(scene, *walk(t)) for t in range(120)])
-    [crop] = result.crops
-    assert (crop.start, len(crop.boxes), result.notes) == (0, 120, [])
+    [crop] = result.tracks
+    assert (crop.start, len(crop.crops), result.notes) == (0, 120, [])
     assert off_centre(crop, walk).max() < 0.15
-    assert len(set(crop.boxes[:, 2])) == 1
-    assert 1.2 * 60 < crop.boxes[0, 2] < 1.6 * 72  # the body and its tail are 72 long
-    steps = np.abs(np.diff(crop.boxes[:, :2], axis=0))
+    assert len(set(crop.crops[:, 2])) == 1
+    assert 1.2 * 60 < crop.crops[0, 2] < 1.6 * 72  # the body and its tail are 72 long
+    steps = np.abs(np.diff(crop.crops[:, :2], axis=0))
     assert steps.max() < 8  # it moves at most 5.3 pixels per frame in x
 
 
@@ -60,8 +59,8 @@ def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_image():
         tips.append((x + 34, y))
         cv2.line(frames[-1], (x, y), tips[-1], (90, 90, 90), 1)
         cv2.ellipse(frames[-1], (x, y), (24, 8), 0, 0, 360, (20, 20, 30), -1)
-    [crop] = run_autocrop(frames).crops
-    inside = (np.array(tips) - crop.boxes[:, :2]) / crop.boxes[:, 2:]
+    [crop] = run_autocrop(frames).tracks
+    inside = (np.array(tips) - crop.crops[:, :2]) / crop.crops[:, 2:]
     assert len(inside) == 60
     assert inside.max() < 1
 
@@ -72,7 +71,7 @@ def test_the_crop_follows_through_frames_picked_from_a_long_recording(resting):
     """In some it has hardly moved since the last one."""
     scene, picked = floor(), np.random.default_rng(0).permutation(400)[:40]
     picked[:resting] = 60 + picked[:resting] % 2
-    [crop] = run_autocrop([animal(scene, *walk(t), size=18) for t in picked]).crops
+    [crop] = run_autocrop([animal(scene, *walk(t), size=18) for t in picked]).tracks
     assert off_centre(crop, lambda t: walk(picked[t])).max() < 0.15
 
 
@@ -84,9 +83,9 @@ def test_parts_that_move_in_turn_are_shown_together_by_a_crop_that_stands_still(
         frames.append(scene.copy())
         if t % 4:
             cv2.ellipse(frames[-1], (x, y), (size, 6 + t % 5), 0, 0, 360, (20, 20, 30), -1)
-    [crop] = run_autocrop(frames).crops
-    assert not np.ptp(crop.boxes, axis=0).any()
-    left, top, side, _ = crop.boxes[0]
+    [crop] = run_autocrop(frames).tracks
+    assert not np.ptp(crop.crops, axis=0).any()
+    left, top, side, _ = crop.crops[0]
     for x, y, size in (mouth, eyes):
         assert left <= x - size <= x + size <= left + side
         assert top <= y - 10 <= y + 10 <= top + side
@@ -98,8 +97,8 @@ def test_what_slept_most_of_the_time_is_not_background():
     frames = np.stack([animal(scene, *place) for place in places])
     empty, threshold = estimate_background(frames)
     assert np.abs(empty.astype(int) - scene).max() < threshold
-    [crop] = run_autocrop(frames).crops
-    assert len(crop.boxes) == 100
+    [crop] = run_autocrop(frames).tracks
+    assert len(crop.crops) == 100
 
 
 def test_two_things_are_two_clips_until_they_meet():
@@ -109,10 +108,10 @@ def test_two_things_are_two_clips_until_they_meet():
         for t in range(100)
     ]
     result = run_autocrop(frames)
-    assert len(result.crops) >= 2
-    first, second = result.crops[:2]
+    assert len(result.tracks) >= 2
+    first, second = result.tracks[:2]
     assert first.start == second.start == 0
-    assert 20 < len(first.boxes) < 70  # they meet after about 50 frames
+    assert 20 < len(first.crops) < 70  # they meet after about 50 frames
     assert "about 2 subjects move at a time" in result.notes[0]
     assert "where two meet" in result.notes[0]
     assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
@@ -153,11 +152,11 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
             for top in (15, 42):  # shirt and trousers
                 corner = round(x), 85 * number + top
                 cv2.rectangle(frames[-1], (*corner, 14, 24), (20, 20, 30), -1)
-    crops = run_autocrop(frames).crops
+    crops = run_autocrop(frames).tracks
     assert [crop.start for crop in crops] == [0, 0]
     for number, crop in enumerate(crops):
-        assert len(crop.boxes) == 100
-        middles = crop.boxes[:, 1] + crop.boxes[:, 3] / 2
+        assert len(crop.crops) == 100
+        middles = crop.crops[:, 1] + crop.crops[:, 3] / 2
         assert np.abs(middles - 40 - 85 * number).max() < 15
 
 
@@ -174,11 +173,11 @@ def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
 
         tracemalloc.start()
         try:
-            [crop] = autocrop(read, 25.0).crops
+            [crop] = find_by_motion(read, 25.0).tracks
             peaks.append(tracemalloc.get_traced_memory()[1])
         finally:
             tracemalloc.stop()
-        assert (len(crop.boxes), len(frames_read)) == (length, length)
+        assert (len(crop.crops), len(frames_read)) == (length, length)
     assert peaks[1] - peaks[0] < 1000 * 1350
 
 
@@ -186,7 +185,7 @@ def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
 def test_notes_say_what_is_wrong():
     scene = floor()
     still = run_autocrop([scene] * 40)
-    assert still.crops is None
+    assert still.tracks == []
     assert still.notes == ["nothing moves in it, so the whole image is used."]
 
     tiny = run_autocrop([animal(scene, *walk(t), size=3) for t in range(60)])
@@ -194,7 +193,7 @@ def test_notes_say_what_is_wrong():
 
     away = [scene if 40 <= t < 90 else animal(scene, *walk(t)) for t in range(140)]
     gone = run_autocrop(away)
-    assert [crop.start for crop in gone.crops] == [0, 90]
+    assert [crop.start for crop in gone.tracks] == [0, 90]
     assert gone.notes == [
         "no subject is visible in 36 % of the frames; they are left out: frames 40-89."
     ]
@@ -210,9 +209,9 @@ def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
     shift = estimate_alignment(frames[0], frames[10])
     np.testing.assert_allclose(shift, [[1, 0, -20], [0, 1, 0]], atol=0.5)
     result = run_autocrop(frames)
-    assert result.notes[0].startswith("the camera moves, by")
-    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
-    [crop] = result.crops
+    assert result.notes[0].startswith("the camera moves")
+    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[1]
+    [crop] = result.tracks
     apart = off_centre(crop, lambda t: (90 + 30 * np.sin(t / 6), 90))
     assert (apart < 0.25).mean() > 0.9
 

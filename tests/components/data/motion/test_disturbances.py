@@ -8,12 +8,10 @@ import pytest
 from scipy import ndimage
 
 from components.data.motion import frame_cache
-from components.data.motion.autocrop import autocrop
 from components.data.motion.blobs import mask_blobs
 from components.data.motion.crop_notes import format_frames
-from components.data.motion.foreground import isolate_subject
 from components.data.motion.lighting import estimate_gain
-from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, floor
+from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, find_by_motion, floor
 
 LENGTH, SIZE, SKIN = 80, 8, (230, 90, 70)
 SCENE = floor()
@@ -43,14 +41,14 @@ def hand(frame, x, y):
 
 
 def run(frames):
-    return autocrop(lambda: iter(frames), 25.0)
+    return find_by_motion(lambda: iter(frames), 25.0)
 
 
 def assert_follows(crop, where=path):
-    centers = crop.boxes[:, :2] + crop.boxes[:, 2:] / 2
+    centers = crop.crops[:, :2] + crop.crops[:, 2:] / 2
     assert (crop.start, len(centers)) == (0, LENGTH)
     assert np.abs(centers - [where(t) for t in range(LENGTH)]).max() < SIZE
-    assert 4 * SIZE < crop.boxes[0, 2] < 9 * SIZE  # with its tail, the animal is 6 sizes long
+    assert 4 * SIZE < crop.crops[0, 2] < 9 * SIZE  # with its tail, the animal is 6 sizes long
 
 
 @pytest.mark.slow
@@ -66,7 +64,7 @@ def assert_follows(crop, where=path):
 )
 def test_a_change_of_light_is_measured_and_does_not_move_the_crop(gain, percent):
     result = run(film(lambda frame, t: light(frame, gain(t))))
-    [crop], [note] = result.crops, result.notes
+    [crop], [note] = result.tracks, result.notes
     assert_follows(crop)
     assert note.startswith("the light changes, down to ")
     assert int(note.split()[5]) == pytest.approx(percent, abs=3)
@@ -88,14 +86,14 @@ def test_the_gain_of_each_channel_ignores_the_subject():
 )
 def test_uneven_light_is_neither_a_subject_nor_a_moving_camera(disturb):
     result = run(film(disturb))
-    [crop] = result.crops
+    [crop] = result.tracks
     assert_follows(crop)
     assert all("light changes" in note or "shadow" in note for note in result.notes)
 
 
 def test_a_shadow_alone_is_no_subject():
     result = run([shadow(SCENE, 30 + 6 * t, 90) for t in range(30)])
-    assert result.crops is None
+    assert result.tracks == []
     assert result.notes == ["only light and shadows change in it, so the whole image is used."]
 
 
@@ -105,7 +103,7 @@ def test_a_shadow_alone_is_no_subject():
 )
 def test_a_hand_is_ignored_and_its_frames_are_named(tip):
     result = run(film(lambda frame, t: hand(frame, *tip(t)) if 20 <= t < 45 else frame))
-    [crop] = result.crops
+    [crop] = result.tracks
     assert_follows(crop)
     assert result.notes == [
         "something at the edge of the image, such as a hand or a shadow, is ignored in "
@@ -124,7 +122,7 @@ def test_a_hand_is_ignored_and_its_frames_are_named(tip):
 def test_the_crop_is_unsure_while_the_animal_is_hidden(hide, cause):
     """For longer than the half second that a track waits otherwise."""
     result = run(film(lambda frame, t: hide(frame, t) if 36 <= t < 54 else frame))
-    [crop] = result.crops
+    [crop] = result.tracks
     assert_follows(crop)
     assert cause in result.notes[0]
     assert result.notes[1].startswith("the crop is unsure in frames 36-53,")
@@ -140,7 +138,7 @@ def test_a_jump_to_something_else_is_reported():
 
 def test_an_animal_that_enters_and_leaves_is_no_intruder():
     result = run(film(lambda frame, t: animal(frame, 3 * t, 160, SIZE)))
-    assert [(crop.start, len(crop.boxes)) for crop in result.crops] == [(0, LENGTH)] * 2
+    assert [(crop.start, len(crop.crops)) for crop in result.tracks] == [(0, LENGTH)] * 2
     assert not any("hand" in note for note in result.notes)
 
 
@@ -154,10 +152,10 @@ def test_two_animals_keep_their_clips_under_a_hand_and_in_dim_light():
 
     frames = film(disturb)
     result = run(frames)
-    upper, lower = sorted(result.crops, key=lambda crop: crop.boxes[0, 1])
+    upper, lower = sorted(result.tracks, key=lambda crop: crop.crops[0, 1])
     assert_follows(upper, other)
     assert_follows(lower)
-    [alone] = isolate_subject([frames[60]], [lower.blobs[60]], result.scene, result.threshold)
+    alone = list(lower.erase_others(frames[lower.start : 61]))[-1]
     expected = light(animal(SCENE, *path(60), SIZE), 0.6)
     assert np.abs(alone.astype(int) - expected).max() < 10
 
@@ -185,7 +183,7 @@ def test_a_recording_that_cannot_be_cached_is_read_again(fault, monkeypatch, tmp
     else:
         monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
     frames, passes = film(lambda frame, t: frame), []
-    [crop] = autocrop(lambda: passes.append(None) or iter(frames), 25.0).crops
+    [crop] = find_by_motion(lambda: passes.append(None) or iter(frames), 25.0).tracks
     assert_follows(crop)
     assert len(passes) == 2
 
@@ -201,6 +199,6 @@ def test_a_scene_that_is_new_in_every_frame_points_to_labels():
     rng = np.random.default_rng(0)
     tiles = rng.integers(60, 220, (20, 15, 20, 3), np.uint8)
     result = run(list(tiles.repeat(6, axis=1).repeat(6, axis=2)))
-    assert result.crops is None
+    assert result.tracks == []
     assert "the camera moves" in result.notes[0]
     assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]

@@ -13,11 +13,10 @@ from imageio_ffmpeg import get_ffmpeg_exe
 
 from components.data.media.video import VideoReader
 from components.data.motion import frame_cache
-from components.data.motion.autocrop import autocrop
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from components.readers.video import Video
-from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, floor
+from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, find_by_motion, floor
 
 LENGTH = 40
 
@@ -71,11 +70,11 @@ def test_a_clip_can_be_read_now_later_and_in_another_process(video):
 def test_gray_frames_give_the_crops_of_their_three_channels(monkeypatch):
     frames = film(LENGTH)
     frames[30:] //= 2  # the light changes
-    gray = autocrop(lambda: iter(frames[..., 0]), 25.0)
-    for module in ("autocrop", "foreground", "frame_cache"):
-        monkeypatch.setattr(f"components.data.motion.{module}.squeeze_gray", lambda image: image)
-    color = autocrop(lambda: iter(frames), 25.0)
-    np.testing.assert_array_equal(gray.crops[0].boxes, color.crops[0].boxes)
+    gray = find_by_motion(lambda: iter(frames[..., 0]), 25.0)
+    for module in ("detectors.motion", "data.motion.foreground", "data.motion.frame_cache"):
+        monkeypatch.setattr(f"components.{module}.squeeze_gray", lambda image: image)
+    color = find_by_motion(lambda: iter(frames), 25.0)
+    np.testing.assert_array_equal(gray.tracks[0].crops, color.tracks[0].crops)
     np.testing.assert_array_equal(gray.scene, color.scene)
     assert gray.notes == color.notes
 

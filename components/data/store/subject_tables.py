@@ -1,0 +1,45 @@
+"""What a prepared set holds of its subject finder's result; `database` describes the tables."""
+
+from __future__ import annotations
+
+import json
+import sqlite3
+from collections.abc import Sequence
+
+import cv2
+import numpy as np
+
+from components.data.motion.windows import draw_mask
+from components.data.subjects.find import MOTION_FINDER
+from registry.raw import RawClip
+from registry.type_aliases import Array
+
+
+def encode_subject(
+    clip: RawClip, t: int, window: Sequence[float], size: int
+) -> tuple[bytes | None, bytes | None]:
+    """Return the columns ``mask`` and ``camera`` of a frame, whose image shows this window."""
+    mask = camera = None
+    if clip.masks and (found := clip.masks[t]) is not None:
+        pixels = draw_mask(found, window, (size, size)).astype(np.uint8)
+        mask = cv2.imencode(".png", 255 * pixels, (cv2.IMWRITE_PNG_BILEVEL, 1))[1].tobytes()
+    if clip.camera is not None and np.isfinite(clip.camera[t]).all():
+        camera = clip.camera[t].astype("<f8").tobytes()
+    return mask, camera
+
+
+def decode_mask(data: bytes, size: Sequence[int]) -> Array | None:
+    """Return the share (h, w) float32 of each pixel that a mask covers; None if it is damaged."""
+    pixels = cv2.imdecode(np.frombuffer(data, np.uint8), cv2.IMREAD_GRAYSCALE)
+    if pixels is None:
+        return None
+    shares = pixels.astype(np.float32) / 255
+    shrinks = size[0] < shares.shape[1]
+    return cv2.resize(shares, size, interpolation=cv2.INTER_AREA if shrinks else cv2.INTER_LINEAR)
+
+
+def read_finders(database: sqlite3.Connection) -> dict[str, str]:
+    """Return the finder of each recording in a set; earlier releases had only that by motion."""
+    rows = database.execute("SELECT file, record FROM clips LEFT JOIN findings ON clip = number")
+    records = {file: json.loads(record or "{}") for file, record in rows}
+    return {file: record.get("finder", MOTION_FINDER) for file, record in records.items()}

@@ -1,0 +1,1 @@
+"""Find the subject of a recording once: what all finders share, and the steps of those here."""

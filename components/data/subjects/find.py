@@ -1,0 +1,121 @@
+"""Run a subject finder on a recording, and complete its answer. All commands go through here."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from components.data.motion.crop_notes import format_frames
+from components.data.motion.windows import follow_boxes
+from components.data.subjects.footage import Footage
+from registry.protocols import SubjectFinder
+from registry.roles import DETECTORS
+from registry.subjects import Box, Camera, Subjects, SubjectTrack
+from registry.type_aliases import Array
+
+DEFAULT_FINDER = "detectors/auto"
+MOTION_FINDER = "detectors/motion"
+POINTING_HINT = (
+    "To choose the subject, add --subject X,Y with a pixel on it in the first frame, or X,Y@FRAME."
+)
+MIN_REPORTED_ABSENCE = 0.02  # of the frames
+
+
+def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
+    """Return a finder's subjects, each with its crops, and with all notes for the user.
+
+    Raises:
+        ValueError: the finder takes no prompt, does not suit the recording, or gives wrong shapes.
+    """
+    if not footage.num_frames:
+        return Subjects()
+    name = finder_name(finder)
+    if footage.prompt is not None and not getattr(finder, "follows_prompt", False):
+        raise ValueError(f"{name} cannot be told the subject. Leave out --subject, or --finder.")
+    found = finder.find(footage)
+    if not isinstance(found, Subjects):
+        raise ValueError(f"{name} must return Subjects, not {type(found).__name__}.")
+    tracks = [_complete(track, footage, name) for track in found.tracks]
+    notes = [*describe_camera(footage.camera), *found.notes]
+    if found.doubt:
+        notes.append(f"warning: the subject is uncertain: {found.doubt}. {POINTING_HINT}")
+    return replace(found, tracks=tracks, notes=notes, finder=found.finder or name)
+
+
+def locate_subject(finder: SubjectFinder, found: Subjects, picture: Array) -> Box | None:
+    """Return the box of the subject in a picture (H, W, 3), given that of a recording."""
+    if found.locate is not None:
+        return found.locate(picture)
+    if found.finder != finder_name(finder):  # the one that it has chosen for the recording
+        finder = DETECTORS.build({"type": found.finder})
+    footage = Footage(lambda: [picture], fps=1.0)
+    try:
+        tracks = find_subjects(finder, footage).tracks
+    finally:
+        footage.close()
+    return tuple(tracks[0].boxes[0].tolist()) if tracks else None
+
+
+def finder_config(finder: str | Mapping[str, Any]) -> dict[str, Any]:
+    """Return the config of a finder, given that or its name; ``detectors/`` may be left out."""
+    if isinstance(finder, Mapping):
+        return dict(finder)
+    name = str(finder)
+    is_complete = name.startswith(f"{DETECTORS.name}/") or name in DETECTORS.module_dict
+    return {"type": name if is_complete else f"{DETECTORS.name}/{name}"}
+
+
+def finder_name(finder: SubjectFinder) -> str:
+    """Return the name under which a finder's class is registered, or else that of the class."""
+    names = (name for name, cls in DETECTORS.module_dict.items() if cls is type(finder))
+    return str(next(names, type(finder).__name__))
+
+
+def describe_camera(camera: Camera) -> list[str]:
+    """Return notes on a camera that moves, and on cuts."""
+    if camera.takes_photographs:
+        return []
+    notes = []
+    if camera.moves:
+        notes.append("the camera moves, so the recording has no static background.")
+    if camera.cuts:
+        notes.append(f"a new shot begins at {format_frames(camera.cuts)}.")
+    return notes
+
+
+def describe_absence(tracks: list[SubjectTrack], num_frames: int, always: bool) -> list[str]:
+    """Return a note on the frames that no track covers; on few of them only if `always`."""
+    is_left_out = np.ones(num_frames, bool)
+    for track in tracks:
+        is_left_out[track.start : track.frames.stop] = False
+    share = is_left_out.mean()
+    if share <= (0 if always else MIN_REPORTED_ABSENCE):
+        return []
+    return [
+        f"no subject is visible in {100 * share:.2g} % of the frames; they are left out: "
+        f"{format_frames(np.flatnonzero(is_left_out))}."
+    ]
+
+
+def _complete(track: SubjectTrack, footage: Footage, name: str) -> SubjectTrack:
+    boxes = np.asarray(track.boxes, np.float64)
+    if boxes.ndim != 2 or boxes.shape[1] != 4 or not np.isfinite(boxes).all(axis=1).any():
+        raise ValueError(f"{name}: the boxes of a track must be (T, 4), and not all NaN.")
+    if track.start < 0 or track.frames.stop > footage.num_frames:
+        raise ValueError(
+            f"{name}: a track has the frames {track.start} to {track.frames.stop - 1}, but the "
+            f"recording has {footage.num_frames}."
+        )
+    if len(track.masks) not in (0, len(boxes)):
+        raise ValueError(f"{name}: a track has {len(track.masks)} masks for {len(boxes)} boxes.")
+    if track.crops is None:
+        fps = 0.0 if footage.camera.takes_photographs else footage.fps  # each stands alone
+        crops = follow_boxes(boxes, fps, footage.crop_scale)
+    else:
+        crops = np.asarray(track.crops, np.float64)
+    if crops.shape != boxes.shape or not np.isfinite(crops).all():
+        raise ValueError(f"{name}: the crops of a track must be finite, and (T, 4) as its boxes.")
+    return replace(track, boxes=boxes, crops=crops)

@@ -1,0 +1,147 @@
+"""The few frames of a recording on which networks run, and what moves in them."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Any
+
+import cv2
+import numpy as np
+
+from components.data.subjects.footage import Footage
+from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
+
+WORKING_SIZE = 960  # pixels of the longer side, to which larger frames are shrunk
+MAX_DENSE_KEYFRAMES = 200  # in a longer recording, they are farther apart
+MAX_INTERVAL_SECONDS = 1.0
+MOTION_SECONDS = 0.04  # between the frames whose optical flow shows what moves
+FLOW_SIZE = 320  # pixels of the longer side
+FLOW_STRIDE = 8  # pixels between the vectors to which the camera's motion is fitted
+MIN_MOTION = 0.15  # pixels; less may be noise
+MOTION_OVER_MEDIAN = 3.0  # what moves has at least so many times the background's error
+MOTION_OF_FASTEST = 0.25  # and this share of the speed of the fastest pixels
+
+
+@dataclass(slots=True)
+class Keyframe:
+    """One frame, shrunk to the working size and compressed.
+
+    Attributes:
+        number: in the recording.
+        shot: the frames between the cuts around it.
+        size: (width, height) of the original.
+        encoded: the image as a JPEG file.
+        moving: (h, w) uint8, 255 where something moves against the background; None if there is
+            no neighbouring frame.
+    """
+
+    number: int
+    shot: range
+    size: tuple[int, int]
+    encoded: Array
+    moving: Array | None = None
+
+    @property
+    def window(self) -> tuple[float, float, float, float]:
+        """The box of the whole frame."""
+        return 0, 0, *self.size
+
+    def image(self) -> Array:
+        """Return the image (h, w, 3) uint8 RGB."""
+        return np.asarray(cv2.imdecode(self.encoded, cv2.IMREAD_COLOR))
+
+
+def read_keyframes(footage: Footage, interval: float) -> list[Keyframe]:
+    """Return evenly spaced frames of each shot, with its first and last, and the prompt's frame.
+
+    Args:
+        footage: the recording.
+        interval: seconds between them, in a short recording.
+    """
+    shots = dict(_choose_frames(footage, interval))
+    keyframes = []
+    for t, frame in enumerate(track_progress(footage, footage.num_frames, "reading keyframes")):
+        if t in shots:
+            encoded = cv2.imencode(".jpg", shrink(frame), (cv2.IMWRITE_JPEG_QUALITY, 95))[1]
+            keyframes.append(Keyframe(t, shots[t], frame.shape[1::-1], encoded))
+    if not footage.camera.takes_photographs:
+        _add_motion(keyframes, footage)
+    return keyframes
+
+
+def shrink(frame: Array) -> Array:
+    """Return a frame at the working size, or itself if it is smaller."""
+    while max(frame.shape[:2]) >= 2 * WORKING_SIZE:  # halving is much faster than other ratios
+        frame = cv2.resize(frame, None, fx=0.5, fy=0.5, interpolation=cv2.INTER_AREA)
+    scale = WORKING_SIZE / max(frame.shape[:2])
+    if scale >= 1:
+        return frame
+    return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_LINEAR)
+
+
+def dense_flow(first: Array, second: Array) -> Array:
+    """Return how far each pixel of a gray image (h, w) moves to the next, (h, w, 2) in pixels."""
+    estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
+    return np.asarray(estimator.calc(first, second, None))
+
+
+def pixel_grid(shape: Sequence[int]) -> Array:
+    """Return x and y (h, w, 2) float32 of each pixel of an image of this (height, width)."""
+    return np.stack(np.indices(shape[:2], np.float32)[::-1], axis=-1)
+
+
+def _choose_frames(footage: Footage, interval: float) -> Iterator[tuple[int, range]]:
+    """Yield the number of each keyframe, and its shot."""
+    sparse = min(footage.num_frames / MAX_DENSE_KEYFRAMES, MAX_INTERVAL_SECONDS * footage.fps)
+    stride = max(round(interval * footage.fps), sparse, 1)
+    for start, stop in pairwise((0, *footage.camera.cuts, footage.num_frames)):
+        shot = range(start, stop)
+        count = math.ceil((len(shot) - 1) / stride) + 1
+        for number in np.rint(np.linspace(start, stop - 1, count)).astype(int).tolist():
+            yield number, shot
+        if footage.prompt is not None and footage.prompt.frame in shot:
+            yield footage.prompt.frame, shot
+
+
+def _add_motion(keyframes: Sequence[Keyframe], footage: Footage) -> None:
+    gap = max(round(MOTION_SECONDS * footage.fps), 1)
+    pending = deque(keyframes)
+    recent: deque[Array] = deque(maxlen=2 * gap + 1)
+    frames = track_progress(footage.small, footage.num_frames, "measuring motion")
+    for t, frame in enumerate(frames):
+        recent.append(frame)
+        while pending and min(pending[0].number + gap, footage.num_frames - 1) <= t:
+            keyframe = pending.popleft()
+            others = (keyframe.number - gap, keyframe.number + gap)
+            neighbours = [recent[other - t - 1] for other in others if other in keyframe.shot]
+            if neighbours:
+                keyframe.moving = _find_moving(recent[keyframe.number - t - 1], neighbours)
+
+
+def _find_moving(frame: Array, neighbours: Sequence[Array]) -> Array:
+    """Return 255 where a frame moves otherwise than the camera explains, to both neighbours."""
+    scale = FLOW_SIZE / max(frame.shape[:2])
+    size = [max(round(scale * side), 4 * FLOW_STRIDE) for side in frame.shape[1::-1]]
+    gray, *others = (
+        cv2.resize(cv2.cvtColor(image, cv2.COLOR_RGB2GRAY), size) for image in (frame, *neighbours)
+    )
+    speed = np.min([_unexplained_speed(dense_flow(gray, other)) for other in others], axis=0)
+    median, fastest = np.percentile(speed, (50, 98))
+    threshold = max(MIN_MOTION, MOTION_OVER_MEDIAN * median, MOTION_OF_FASTEST * fastest)
+    return np.asarray(255 * (speed > threshold), np.uint8)
+
+
+def _unexplained_speed(flow: Array) -> Array:
+    """Return the length (h, w) of what remains of a flow after the best homography."""
+    grid = pixel_grid(flow.shape)
+    moved = grid + flow
+    sparse = slice(FLOW_STRIDE // 2, None, FLOW_STRIDE)
+    points, targets = (each[sparse, sparse].reshape(-1, 2) for each in (grid, moved))
+    homography = cv2.findHomography(points, targets, cv2.LMEDS)[0]
+    expected = grid if homography is None else cv2.perspectiveTransform(grid, homography)
+    return np.asarray(np.linalg.norm(moved - expected, axis=-1))

@@ -1,0 +1,104 @@
+"""Carry the masks of keyframes to the frames between them, along the optical flow."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice, pairwise
+
+import cv2
+import numpy as np
+import torch
+
+from components.data.motion.windows import (
+    box_centers,
+    boxes_around,
+    mask_box,
+    move_window,
+    window_affine,
+)
+from components.data.subjects.footage import Footage
+from components.data.subjects.keyframes import Keyframe, dense_flow, pixel_grid, shrink
+from components.ops.warp import warp
+from registry.runtime.progress import track_progress
+from registry.subjects import Mask
+from registry.type_aliases import Array
+
+VIEW_SIZE = 192  # pixels of the square around the subject, in which the flow is estimated
+VIEW_SCALE = 1.4  # its side, in lengths of the subject
+MAX_MISMATCH = 12.0  # grey levels; a mask counts less where its image has changed by more
+
+
+def propagate_masks(
+    footage: Footage, keyframes: Sequence[Keyframe], masks: Sequence[Mask | None]
+) -> list[Mask | None]:
+    """Return a mask for each frame of a recording; None beside a keyframe that has none."""
+    result: list[Mask | None] = [None] * footage.num_frames
+    for keyframe, mask in zip(keyframes, masks):
+        result[keyframe.number] = mask
+    if len(keyframes) == footage.num_frames:
+        return result
+    frames = track_progress(footage, footage.num_frames, "following the subject")
+    images = _iter_gray(frames)
+    last = next(images)
+    for before, after in pairwise(keyframes):
+        segment = [last, *islice(images, after.number - before.number)]
+        last = segment[-1]
+        first_mask, last_mask = result[before.number], result[after.number]
+        if first_mask and last_mask and len(segment) > 2:
+            between = _fill_segment(segment, before.size, first_mask, last_mask)
+            result[before.number + 1 : before.number + 1 + len(between)] = between
+    next(images, None)  # which ends the progress bar
+    return result
+
+
+def _iter_gray(frames: Iterator[Array]) -> Iterator[Array]:
+    for frame in frames:
+        yield shrink(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY))
+
+
+def _fill_segment(
+    images: Sequence[Array], size: tuple[int, int], first: Mask, last: Mask
+) -> list[Mask | None]:
+    """Return the masks of all but the first and the last of some gray images.
+
+    The views move along with the subject, which leaves only a small flow to estimate.
+    """
+    windows = np.linspace(_view_window(first), _view_window(last), len(images))
+    views = [_cut_view(image, size, window) for image, window in zip(images, windows)]
+    forward = list(_carry(first, windows[0], views[:-1]))
+    backward = list(_carry(last, windows[-1], views[:0:-1]))[::-1]
+    masks: list[Mask | None] = []
+    for t, (earlier, later) in enumerate(zip(forward, backward), 1):
+        progress = t / (len(images) - 1)
+        weights = (1 - progress) * earlier[1], progress * later[1]
+        blend = (weights[0] * earlier[0] + weights[1] * later[0]) / (weights[0] + weights[1])
+        pixels = blend > 0.5
+        masks.append(Mask(pixels, tuple(windows[t].tolist())) if pixels.any() else None)
+    return masks
+
+
+def _view_window(mask: Mask) -> Array:
+    box = np.array(mask_box(mask.pixels, mask.window))
+    return boxes_around(box_centers(box), VIEW_SCALE * box[2:].max(keepdims=True))
+
+
+def _cut_view(image: Array, size: tuple[int, int], window: Array) -> Array:
+    to_frame = window_affine((0, 0, *size), image.shape[::-1])
+    affine = np.linalg.solve(to_frame, window_affine(window.tolist(), (VIEW_SIZE, VIEW_SIZE)))
+    if affine[0, 0] > 1.5:  # against aliasing
+        image = cv2.GaussianBlur(image, (0, 0), affine[0, 0] / 3)
+    flags, border = cv2.INTER_LINEAR | cv2.WARP_INVERSE_MAP, cv2.BORDER_REPLICATE
+    return cv2.warpAffine(image, affine[:2], (VIEW_SIZE,) * 2, flags=flags, borderMode=border)
+
+
+def _carry(mask: Mask, window: Array, views: Sequence[Array]) -> Iterator[tuple[Array, Array]]:
+    """Yield the mask of the first view in each later one, and how well each pixel has followed."""
+    soft = move_window(mask.pixels, mask.window, window.tolist(), (VIEW_SIZE, VIEW_SIZE))
+    carried = np.stack((soft, views[0].astype(np.float32)))
+    grid = pixel_grid(soft.shape)
+    for previous, view in pairwise(views):
+        origins = grid + dense_flow(view, previous)
+        normalized = torch.from_numpy((2 * origins + 1) / VIEW_SIZE - 1)
+        carried = warp(torch.from_numpy(carried)[None], normalized[None], "border")[0].numpy()
+        mismatch = cv2.blur(np.abs(carried[1] - view), (5, 5))
+        yield carried[0], 1 / (1 + (mismatch / MAX_MISMATCH) ** 2)

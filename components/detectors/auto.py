@@ -1,0 +1,109 @@
+"""The default subject finder: by motion before a static camera, and otherwise by features."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import cv2
+import numpy as np
+
+from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
+from components.data.motion.medians import median_image
+from components.data.subjects.find import finder_name
+from components.data.subjects.footage import Footage
+from components.detectors.features import Features
+from components.detectors.motion import NOTHING_MOVES, Motion
+from registry.errors import ConfigError
+from registry.protocols import SubjectFinder
+from registry.roles import DETECTORS
+from registry.subjects import Subjects
+
+MIN_FRAME_SIZE = 100  # pixels of the longer side; a smaller frame has too little detail
+GRID_SIZE = (12, 8)  # columns and rows
+MIN_CHANGED_PIXELS = 0.01  # of a cell, for it to count as changed
+# Of the cells. Over a plain background, a camera may move without changing more.
+MAX_CHANGED_CELLS = 0.35
+NUM_COMPARED_FRAMES = 16
+MIN_EDGE_PIXELS = 0.01  # of a frame; with fewer, it is blank
+
+
+@DETECTORS.register_module("detectors/auto")
+class Auto:
+    """Chooses between two finders, by what the camera does.
+
+    The second one takes over if the camera moves, after a cut, for photographs, if the user
+    points, and if the first finds nothing that moves or is in doubt. If its weights cannot be
+    downloaded, the first one serves, with a warning. It also serves frames of under 100 pixels.
+
+    Args:
+        static: for a static camera; ``detectors/motion`` by default.
+        moving: for everything else; ``detectors/features`` by default.
+
+    Shapes:
+        frames (H, W, 3) uint8 RGB -> Subjects
+    Source: none
+    """
+
+    fetches_weights = True
+    follows_prompt = True
+
+    def __init__(
+        self, *, static: SubjectFinder | None = None, moving: SubjectFinder | None = None
+    ) -> None:
+        self.static: SubjectFinder = static or Motion()
+        self.moving: SubjectFinder = moving or Features()
+
+    def find(self, footage: Footage) -> Subjects:
+        """Return the subjects of the finder that suits the recording.
+
+        Raises:
+            ConfigError: the user has pointed, and the weights cannot be downloaded.
+            ValueError: the same for images of different sizes.
+        """
+        if footage.prompt is None and max(footage.samples.shape[1:3]) < MIN_FRAME_SIZE:
+            return _ask(self.static, footage)
+        first = None
+        if footage.prompt is None and _has_one_background(footage):
+            first = _ask(self.static, footage)
+            if not first.doubt and (NOTHING_MOVES not in first.notes or _is_blank(footage)):
+                return first
+        try:
+            second = _ask(self.moving, footage)
+        except ConfigError as error:
+            from registry.io.downloads import MissingWeightsError  # this imports torch
+
+            if footage.prompt is not None or not isinstance(error, MissingWeightsError):
+                raise
+            first = first or _ask(self.static, footage)
+            warning = (
+                f"warning: {finder_name(self.moving)} would find the subject better, but its "
+                "weights cannot be downloaded. Connect once, and repeat this with another --out."
+            )
+            return replace(first, notes=[warning, *first.notes])
+        # the answer for a static camera stands, unless the other is clear
+        return first if first is not None and (second.doubt or not second.tracks) else second
+
+
+def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
+    found = finder.find(footage)
+    return replace(found, finder=found.finder or finder_name(finder))
+
+
+def _has_one_background(footage: Footage) -> bool:
+    camera = footage.camera
+    if camera.cuts or camera.takes_photographs:
+        return False
+    if not camera.moves:
+        return True
+    frames = footage.samples[:: max(len(footage.samples) // NUM_COMPARED_FRAMES, 1)]
+    background = median_image(frames)
+    shares = []
+    for frame in frames:
+        is_changed = color_difference(frame, background) > MIN_CONTRAST
+        cells = cv2.resize(is_changed.astype(np.float32), GRID_SIZE, interpolation=cv2.INTER_AREA)
+        shares.append((cells > MIN_CHANGED_PIXELS).mean())
+    return bool(np.median(shares) <= MAX_CHANGED_CELLS)
+
+
+def _is_blank(footage: Footage) -> bool:
+    return bool((edge_strength(footage.samples[0]) > 2 * MIN_CONTRAST).mean() < MIN_EDGE_PIXELS)

@@ -1,0 +1,135 @@
+"""Judge discovered landmarks without labels, at the end of a run."""
+
+from __future__ import annotations
+
+from itertools import combinations
+from typing import Any
+
+import numpy as np
+import torch
+
+from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
+from components.data.motion.foreground import downscale
+from components.data.subjects.find import POINTING_HINT
+from components.datasets.frames import Frames
+from components.ops.pixel_coordinates import to_pixel
+from components.steps.fit_encoder import iter_masked_images
+from components.steps.still_landmarks import describe_stillness, predict_some
+from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.framing import unwrap_dataset
+from registry.type_aliases import Array
+
+NUM_MASKED_IMAGES = 24
+NUM_CAMERA_FRAMES = 7
+MASK_TOLERANCE = 0.03  # of the image's side, by which a landmark may lie beside a mask
+COVER_RADIUS = 0.25  # of the root of the subject's area
+MIN_ON_SUBJECT = 0.7
+MIN_SEPARATION = 0.04  # 2 % of the image; two landmarks that stay closer are one
+MIN_DISTINCT_SHARE = 0.5
+PREPARE_HINT = "Run `keypoint-zoo prepare video` on the recording, which draws the subject's masks."
+
+
+def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[str]:
+    """Return the verdict on a run's landmarks and any warnings, as lines.
+
+    A run that learns from labels gets no verdict, and at most a warning.
+
+    Args:
+        pipeline: the trained model; it is set to evaluation mode.
+        datasets: those of its run.
+        seed: ``train.seed``.
+    """
+    points = predict_some(pipeline, datasets)
+    if points is None:
+        return []
+    warnings = [describe_stillness(points, datasets, seed)]
+    dataset = datasets("train")
+    if datasets.data.annotated or getattr(dataset, "pseudo_labelled", False):
+        return list(filter(None, warnings))
+    num_distinct, num_landmarks = count_distinct(points.numpy()), points.shape[1]
+    findings = [f"{num_distinct} of the {num_landmarks} landmarks have a place of their own"]
+    if num_distinct < MIN_DISTINCT_SHARE * num_landmarks:
+        warnings.append("warning: most landmarks coincide. Train for longer, or with fewer.")
+    frames = unwrap_dataset(dataset)
+    if shares := _compare_with_masks(pipeline, frames):
+        on_subject, covered = shares
+        findings.insert(
+            0, f"{on_subject:.0%} lie on the subject, and they cover {covered:.0%} of it"
+        )
+        if on_subject < MIN_ON_SUBJECT:
+            warnings.append(
+                "warning: many landmarks lie on the background. If the outlines in the set's "
+                "folder `sheets` are right, train discovery_frames, which learns from them."
+            )
+    else:
+        findings.append("without masks, it is unknown whether they lie on the subject")
+        if _camera_moves(frames):
+            warnings.append(
+                "warning: the camera moves and the data have no masks, so the landmarks may well "
+                f"lie on the background. {PREPARE_HINT}"
+            )
+    if doubt := _find_doubt(frames):
+        warnings.append(
+            f"warning: `prepare video` was unsure of the subject: {doubt}. Check the outlines in "
+            f"the set's folder `sheets`. {POINTING_HINT}"
+        )
+    warnings = list(filter(None, warnings))
+    verdict = "doubtful" if warnings else "plausible"
+    return [f"verdict without labels: {verdict}; {'; '.join(findings)}", *warnings]
+
+
+def count_distinct(points: Array) -> int:
+    """Return how many landmarks (N, K, 2) do not always coincide with an earlier one."""
+    repeats = {
+        later
+        for earlier, later in combinations(range(points.shape[1]), 2)
+        if np.square(points[:, earlier] - points[:, later]).sum(axis=1).mean() < MIN_SEPARATION**2
+    }
+    return int(points.shape[1] - len(repeats))
+
+
+def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:
+    """Return the share of landmarks on a mask, and the share of the mask that is near one.
+
+    Shapes:
+        (K, 2) in [-1, 1], (H, W) bool with some true pixel
+    """
+    pixels = np.argwhere(mask)[:, ::-1]
+    points = to_pixel(xy, np.array(mask.shape[::-1]))
+    distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
+    on_subject = distances.min(axis=0) <= max(MASK_TOLERANCE * max(mask.shape), 1)
+    covered = distances.min(axis=1) <= COVER_RADIUS * len(pixels) ** 0.5
+    return float(on_subject.mean()), float(covered.mean())
+
+
+@torch.no_grad()
+def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | None:
+    """Return the means of `compare_with_mask` over some frames; None without masks."""
+    if not isinstance(frames, Frames):
+        return None
+    device = next(pipeline.parameters()).device
+    indices = [index for _, clip in frames.clip_ranges() for index in clip]
+    chosen = [indices[i] for i in evenly_spaced(len(indices), NUM_MASKED_IMAGES)]
+    shares = []
+    for images, masks in iter_masked_images(frames, chosen, device):
+        landmarks = pipeline.predict(images).landmarks.xy.float().cpu().numpy()
+        pairs = zip(landmarks, masks[:, 0].cpu().numpy() >= 0.5)
+        shares += [compare_with_mask(xy, mask) for xy, mask in pairs if mask.any()]
+    return tuple(np.mean(shares, axis=0).tolist()) if shares else None
+
+
+def _camera_moves(frames: Any) -> bool:
+    """Return what the finder has said of the camera, or else measure that in the longest clip."""
+    if not isinstance(frames, Frames):
+        return False
+    if any(findings := frames.findings()) or frames.crop_scale:  # crops move in any case
+        return any(finding.get("camera_moves") for finding in findings)
+    clip = max((indices for _, indices in frames.clip_ranges()), key=len)
+    chosen = (clip[i] for i in evenly_spaced(len(clip), NUM_CAMERA_FRAMES))
+    images = np.stack([downscale(frames.image(index)) for index in chosen])
+    return camera_motion(images) > MAX_STATIC_SHIFT
+
+
+def _find_doubt(frames: Any) -> str:
+    findings = frames.findings() if isinstance(frames, Frames) else []
+    return str(next(filter(None, (finding.get("doubt") for finding in findings)), ""))

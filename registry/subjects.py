@@ -1,0 +1,168 @@
+"""What a subject finder is told, and what it returns. Importing this module does not load torch.
+
+A box is (left, top, width, height) in pixels of a recording's frames, as they are displayed. The
+pixel at the top left covers the box (0, 0, 1, 1).
+"""
+
+from __future__ import annotations
+
+import math
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+
+from registry.type_aliases import Array
+
+Box = tuple[float, float, float, float]
+
+PROMPT_FORMS = "X,Y or LEFT,TOP,WIDTH,HEIGHT in pixels, with @FRAME for another frame than 0"
+
+
+@dataclass(frozen=True, slots=True)
+class Prompt:
+    """The user's word on where the subject is in one frame.
+
+    Attributes:
+        box: around the subject; a point on it has no width and no height.
+        frame: counted from 0.
+    """
+
+    box: Box
+    frame: int = 0
+
+    @classmethod
+    def parse(cls, text: str) -> Prompt:
+        """Read ``X,Y[@FRAME]`` or ``LEFT,TOP,WIDTH,HEIGHT[@FRAME]``.
+
+        Raises:
+            ValueError: the text has another form.
+
+        Example:
+            >>> Prompt.parse("320,180@12")
+            Prompt(box=(320.0, 180.0, 0.0, 0.0), frame=12)
+        """
+        place, at, frame = (part.strip() for part in text.partition("@"))
+        try:
+            values = [float(value) for value in place.strip("()[]").split(",")]
+        except ValueError:
+            values = []
+        is_valid = len(values) == 2 or (len(values) == 4 and min(values[2:]) > 0)
+        if not is_valid or not all(map(math.isfinite, values)) or (at and not frame.isdecimal()):
+            raise ValueError(f"the subject {text!r} is no point and no box. Give {PROMPT_FORMS}.")
+        left, top, width, height = [*values, 0.0, 0.0][:4]
+        return cls((left, top, width, height), int(frame or 0))
+
+    @property
+    def is_point(self) -> bool:
+        """Whether it has no extent."""
+        return not self.box[2]
+
+    @property
+    def center(self) -> tuple[float, float]:
+        """The point, or the middle of the box, as (x, y)."""
+        left, top, width, height = self.box
+        return left + width / 2, top + height / 2
+
+
+class Mask:
+    """The pixels of one frame that show a subject. It is kept compressed.
+
+    Args:
+        pixels: (h, w), true on the subject.
+        window: the box of the frame over which they are stretched; by default (0, 0, w, h).
+            Everything outside is background.
+    """
+
+    __slots__ = ("_bits", "_shape", "window")
+
+    def __init__(self, pixels: Array, window: Box | None = None) -> None:
+        pixels = np.asarray(pixels, bool)
+        if pixels.ndim != 2:
+            raise ValueError(f"the pixels of a mask must be (h, w), not {pixels.shape}.")
+        self._shape = pixels.shape
+        self._bits = zlib.compress(np.packbits(pixels).tobytes())
+        self.window: Box = (0, 0, *pixels.shape[::-1]) if window is None else window
+
+    @property
+    def pixels(self) -> Array:
+        """The pixels (h, w) bool."""
+        bits = np.frombuffer(zlib.decompress(self._bits), np.uint8)
+        return np.unpackbits(bits, count=math.prod(self._shape)).reshape(self._shape) > 0
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class SubjectTrack:
+    """One subject in T consecutive frames.
+
+    Attributes:
+        start: the number of the first frame.
+        boxes: (T, 4) close around the subject; NaN in frames where it is briefly lost.
+        masks: one for each frame, None where there is none; empty if the finder draws no masks.
+        crops: (T, 4) the squares that are cut out. If a finder leaves them out, they follow the
+            boxes smoothly.
+        erase_others: is given the T frames, and yields them without the other subjects. Another
+            process may call it, so it must be picklable.
+    """
+
+    start: int
+    boxes: Array
+    masks: Sequence[Mask | None] = ()
+    crops: Array | None = None
+    erase_others: Callable[[Iterable[Any]], Iterator[Any]] | None = None
+
+    @property
+    def frames(self) -> range:
+        """The numbers of its frames."""
+        return range(self.start, self.start + len(self.boxes))
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Subjects:
+    """The subjects of a recording.
+
+    Attributes:
+        tracks: none if the whole frames are to be used.
+        notes: sentences for the user, which begin in lower case.
+        doubt: why the finder is unsure that it has the right subject; empty if it is sure.
+        has_rough_masks: the masks show only what moves, with its shadow. They are drawn and
+            compared with landmarks, but nothing learns from them.
+        fills_image: there are no tracks because the subject is as large as the frames.
+        scene: the static background (h, w, 3) uint8 of the whole frame, at any resolution.
+        locate: returns the box of the subject in another picture of the same scene, or None.
+            Without it, the finder is given that picture as a recording of one frame.
+        finder: the registered name of the finder, if it is another than the one that was asked.
+    """
+
+    tracks: Sequence[SubjectTrack] = ()
+    notes: Sequence[str] = ()
+    doubt: str = ""
+    has_rough_masks: bool = False
+    fills_image: bool = False
+    scene: Array | None = None
+    locate: Callable[[Array], Box | None] | None = None
+    finder: str = ""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Camera:
+    """What the camera does in a recording.
+
+    Attributes:
+        moves: whether it pans, zooms or shakes.
+        shift: how far it moves the background, as a share of the frame's width.
+        cuts: the frames with which a new shot begins.
+        takes_photographs: whether the frames have nothing to do with each other.
+    """
+
+    moves: bool = False
+    shift: float = 0.0
+    cuts: Sequence[int] = ()
+    takes_photographs: bool = False
+
+    @property
+    def is_static(self) -> bool:
+        """Whether all frames have the same background."""
+        return not (self.moves or self.cuts or self.takes_photographs)

@@ -1,0 +1,197 @@
+"""Finders on generated footage, against the masks and the camera that it was drawn with."""
+
+import contextlib
+
+import cv2
+import numpy as np
+import pytest
+
+from components.data.motion.windows import box_centers, draw_mask
+from components.data.subjects.find import find_subjects
+from components.data.subjects.footage import Footage
+from components.detectors.auto import Auto
+from components.detectors.features import Features
+from components.detectors.sam2 import Sam2
+from registry.errors import ConfigError
+from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
+from tests.support.tiny.handheld import BLUE, ColourFinder, shot
+from tests.support.tiny.recordings import animal, floor, walk
+
+FPS = 20.0
+
+
+def find(frames, finder=None, subject=None):
+    prompt = subject and Prompt.parse(subject)
+    with contextlib.closing(Footage(lambda: frames, FPS, prompt=prompt)) as footage:
+        return find_subjects(finder or Auto(moving=ColourFinder()), footage)
+
+
+def ious(found, masks):
+    """The IoU in each frame of a track."""
+    result = []
+    for track in found.tracks:
+        for t, mask in zip(track.frames, track.masks, strict=True):
+            size = masks[t].shape[::-1]
+            drawn = draw_mask(mask, (0, 0, *size), size)
+            result.append((drawn & masks[t]).sum() / (drawn | masks[t]).sum())
+    return np.array(result)
+
+
+def other_shot(**options):
+    frames, masks = shot(**options)
+    light = np.linspace(1.15, 0.35, frames[0].shape[1])[:, None]  # it falls from one side
+    frames = [
+        np.where(m[..., None], f, (light * f).astype(np.uint8)) for f, m in zip(frames, masks)
+    ]
+    return [frame[::-1, ::-1].copy() for frame in frames], [mask[::-1, ::-1] for mask in masks]
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {},
+        pytest.param({"size": (96, 160)}, marks=pytest.mark.slow),
+        pytest.param({"still": True, "pan": 3}, marks=pytest.mark.slow),
+    ],
+    ids=["pan", "upright", "still subject"],
+)
+def test_masks_and_crops_follow_the_subject(options):
+    frames, masks = shot(**options)
+    found = find(frames)
+    [track] = found.tracks
+    assert (track.frames, found.doubt) == (range(12), "")
+    assert found.notes == ["the camera moves, so the recording has no static background."]
+    assert ious(found, masks).min() > 0.8
+    centres = [np.argwhere(mask).mean(axis=0)[::-1] for mask in masks]
+    assert np.abs(box_centers(track.crops) - centres).max() < 6
+
+
+@pytest.mark.slow
+def test_the_crop_grows_with_a_zoom():
+    frames, masks = shot(40, pan=0, zoom=0.025)
+    [track] = find(frames).tracks
+    lengths = np.array([mask.any(axis=0).sum() for mask in masks])
+    assert lengths[-1] > 1.9 * lengths[0]
+    assert track.crops[:, 2] / lengths == pytest.approx(1.25, abs=0.25)
+
+
+@pytest.mark.slow
+def test_a_cut_ends_a_track():
+    frames, masks = (a + b for a, b in zip(shot(9), other_shot(length=8)))
+    found = find(frames)
+    assert [track.frames for track in found.tracks] == [range(9), range(9, 17)]
+    assert "a new shot begins at frame 9." in found.notes
+    assert ious(found, masks).min() > 0.8
+
+
+@pytest.mark.slow
+def test_the_frames_without_the_subject_are_left_out_and_named():
+    frames, masks = shot(41, pan=2, present={*range(9), *range(32, 41)})
+    found = find(frames)
+    assert [track.frames for track in found.tracks] == [range(9), range(32, 41)]
+    assert found.notes[-1].endswith("they are left out: frames 9-31.")
+    assert ious(found, masks).min() > 0.8
+
+
+def test_a_pan_without_a_subject_says_so_and_how_to_point():
+    found = find(shot(12, present=())[0])
+    assert not found.tracks
+    assert "no subject stands out" in found.notes[-1]
+    assert "--subject X,Y" in found.notes[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("as_box", [False, True])
+def test_the_user_chooses_between_two(as_box):
+    frames, walker = shot(bystander=True, pan=3)
+    bystander = [(frame == BLUE).all(axis=-1) for frame in frames]
+    left, top, width, height = cv2.boundingRect(bystander[5].astype(np.uint8))
+    subject = f"{left},{top},{width},{height}@5" if as_box else f"{left + 12},{top + 12}@5"
+    assert ious(find(frames), walker).min() > 0.8
+    assert ious(find(frames, subject=subject), bystander).mean() > 0.75
+
+
+@pytest.mark.slow
+def test_photographs_of_any_size_are_cropped_one_by_one():
+    pairs = [shot(1), other_shot(length=1, size=(120, 140)), shot(1, (200, 100), still=True)]
+    frames, masks = ([pair[i][0] for pair in pairs] for i in (0, 1))
+    found = find(frames)
+    assert len(ious(found, masks)) == 3
+    assert ious(found, masks).min() > 0.8
+
+
+def test_the_camera_is_measured_from_frame_to_frame():
+    frames = [cv2.resize(frame, None, fx=3, fy=3) for frame in shot(5)[0]]
+    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
+        steps = footage.camera_steps
+    assert footage.camera.moves
+    assert np.isnan(steps[0]).all()
+    moved = [cv2.perspectiveTransform(np.array([[[200.0, 50.0]]]), step) for step in steps[1:]]
+    assert np.abs(np.array(moved) - (200 - 3 * 4, 50)).max() < 0.5
+
+
+class Unwanted:
+    def find(self, footage):
+        raise AssertionError("a static camera needs no network")
+
+
+def test_a_moving_subject_before_a_static_camera_needs_no_network():
+    scene = floor()
+    frames = [animal(scene, *walk(2 * t)) for t in range(24)]
+    found = find(frames, Auto(moving=Unwanted()))
+    assert (found.finder, found.has_rough_masks, found.notes) == ("detectors/motion", True, [])
+    assert ious(found, [frame[..., 0] < 60 for frame in frames]).min() > 0.85
+
+
+def test_a_subject_that_stands_still_before_a_static_camera_is_found():
+    frames, masks = shot(5, pan=0, still=True)
+    assert ious(find(frames), masks).min() > 0.8
+
+
+def test_without_the_weights_motion_serves_with_a_warning(tmp_path):
+    finder = Auto(moving=Features(weights=str(tmp_path / "absent.safetensors")))
+    found = find(shot()[0], finder)
+    assert found.finder == "detectors/motion"
+    assert any("warning: detectors/features would find" in note for note in found.notes)
+    with pytest.raises(ConfigError, match="no weights"):
+        find(shot(4)[0], finder, subject="80,48")
+
+
+@pytest.mark.parametrize(
+    ("subject", "message"),
+    [
+        ("80", "no point and no box"),
+        ("1,2,0,4", "no point and no box"),
+        ("nan,2", "no point and no box"),
+        ("80,48@-1", "no point and no box"),
+        ("160,48", "outside the frame of 160 x 96"),
+        ("80,48@3", "the last frame is 2"),
+    ],
+)
+def test_a_wrong_prompt_is_explained(subject, message):
+    with pytest.raises(ValueError, match=message):
+        find(shot(3)[0], subject=subject)
+
+
+@pytest.mark.parametrize(
+    ("track", "message"),
+    [
+        ({"start": 1, "boxes": np.ones((3, 4))}, "frames 1 to 3, but the recording has 3"),
+        ({"start": 0, "boxes": np.ones((3, 2))}, r"must be \(T, 4\)"),
+        ({"start": 0, "boxes": np.ones((3, 4)), "masks": [Mask(np.ones((2, 2)))]}, "1 masks for 3"),
+    ],
+)
+def test_a_wrong_answer_names_the_finder(track, message):
+    class Wrong:
+        def find(self, footage):
+            return Subjects(tracks=[SubjectTrack(**track)])
+
+    with pytest.raises(ValueError, match=f"Wrong: .*{message}"):
+        find(shot(3)[0], Wrong())
+
+
+@pytest.mark.slow
+def test_dinov2_finds_the_subject_and_sam_draws_it():
+    frames, masks = shot(3, (256, 160), pan=6)
+    found = find(frames, Sam2())
+    assert ious(found, masks).min() > 0.8

@@ -1,0 +1,154 @@
+"""A finder's result in a prepared set, and in the commands that share the finder."""
+
+import sqlite3
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import registry
+import zoo
+from components.data.store.contact_sheets import OUTLINE_COLOUR
+from components.data.store.reader import FrameStore
+from components.ops.stats.patch_features import mask_classifier
+from components.steps.verdict import compare_with_mask, count_distinct
+from registry.subjects import Mask, Subjects, SubjectTrack
+from tests.support.tiny.handheld import RED, ColourBackbone, shot, write_frames
+from zoo.cli import main
+from zoo.rendering.subject_windows import SubjectWindows
+
+
+class RedFinder:
+    """What a plugin's author writes: boxes and masks, and nothing else."""
+
+    calls = 0
+
+    def find(self, footage):
+        type(self).calls += 1
+        masks = [(frame == RED).all(axis=-1) for frame in footage]
+        boxes = np.array([cv2.boundingRect(mask.astype(np.uint8)) for mask in masks])
+        return Subjects(tracks=[SubjectTrack(start=0, boxes=boxes, masks=[*map(Mask, masks)])])
+
+
+@pytest.fixture
+def finder(register):
+    RedFinder.calls = 0
+    return register("detectors", RedFinder)["type"]
+
+
+@pytest.fixture
+def clip(tmp_path):
+    return write_frames(tmp_path / "clip", shot(10)[0])
+
+
+@pytest.fixture
+def no_download(monkeypatch):
+    monkeypatch.setattr("components.detectors.features.Features._backbone", ColourBackbone())
+
+
+def prepare(clip, *options):
+    out = clip.with_name("set")
+    assert main(["prepare", "video", str(clip), "--out", str(out), "--workers", "0", *options]) == 0
+    return out
+
+
+def test_a_set_has_the_masks_of_its_images_and_the_camera(clip, finder):
+    out = prepare(clip, "--finder", finder)
+    store = FrameStore(out, 64)
+    for t in range(10):
+        is_red = np.abs(store.image(0, t).astype(int) - RED).max(axis=-1) < 50
+        assert (is_red != (store.subject_mask(0, t) > 0.5)).mean() < 0.03
+    assert store.camera_step(0, 0) is None
+    assert store.camera_step(0, 4)[:2, 2] == pytest.approx((-4, 0), abs=0.5)
+    assert store.finding(0)["camera_moves"]
+    sheet = cv2.imread(str(out / "sheets/clip.png"))[..., ::-1]
+    assert (sheet == OUTLINE_COLOUR).all(axis=-1).sum() > 10 * 100
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("no_download")
+def test_a_set_of_an_earlier_release_keeps_its_crops_when_the_command_is_repeated(clip, capsys):
+    out = prepare(clip, "--finder", "motion")
+    with sqlite3.connect(out / "frames.sqlite") as database:
+        database.executescript("DROP TABLE findings; DROP TABLE subjects")
+        database.execute("UPDATE about SET value = '{}' WHERE key = 'options'")
+    database.close()
+    before = FrameStore(out).windows(0)
+    assert (FrameStore(out).finding(0), FrameStore(out, 8).subject_mask(0, 0)) == ({}, None)
+    prepare(clip)
+    assert np.array_equal(FrameStore(out).windows(0), before)
+    assert "Prepare it with another --out for better ones" in capsys.readouterr().out
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("no_download")
+def test_a_set_names_the_finder_that_was_chosen_for_it(clip):
+    assert FrameStore(prepare(clip), 8).describe_framing()["finder"] == {
+        "type": "detectors/features"
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_a_model_remembers_its_finder_and_learns_from_the_masks(clip, finder, tmp_path):
+    backbone = {"name": "resnet10t", "weights": "random", "layers": (1,), "input_size": 64}
+    options = {f"model.encoder.encoder.{key}": value for key, value in backbone.items()}
+    options |= {"data.train.root": str(prepare(clip, "--finder", finder, "--set", "crop_scale=2"))}
+    options |= {"image_size": 64, "num_landmarks": 4, "model.encoder.features": 16}
+    options |= {"model.decoder.appearance_channels": 16, "train.iterations": 2}
+    job = registry.train(registry.load_config("discovery_frames", options), tmp_path / "run")
+    assert "verdict without labels" in job.summary
+    assert "100% lie on the subject" in job.summary
+
+    zoo.save(zoo.load(tmp_path / "run"), tmp_path / "package", name="red", license="mit")
+    xy = zoo.predict(tmp_path / "package", clip, crop=True).xy[:, 0]
+    assert RedFinder.calls == 2
+    for points, mask in zip(xy, shot(10)[1], strict=True):
+        distances = np.linalg.norm(np.argwhere(mask)[:, None, ::-1] - points, axis=-1)
+        assert distances.min(axis=0).max() < 4
+
+
+def test_animate_follows_a_finder_and_asks_it_about_the_picture(clip, finder):
+    windows = SubjectWindows(clip, 20.0, 1.5, finder=finder)
+    picture = np.zeros((200, 300, 3), np.uint8)
+    picture[100:120, 50:90] = RED
+    assert windows.find(picture).window == (40, 80, 60, 60)
+    left, top, side, _ = windows.window(6)
+    mask = shot(10)[1][6]
+    assert mask[top : top + side, left : left + side].sum() == mask.sum()
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (["--finder", "motion", "--subject", "80,48"], "cannot be told the subject"),
+        (["--finder", "feature"], "detectors/features"),
+        (["--finder", "centernet"], "centernet"),
+        (["--subject", "80,48", "--set", "autocrop=false"], "no subject is looked for"),
+        (["--subject", "800,48"], "outside the frame"),
+    ],
+)
+def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, capsys):
+    out = clip.with_name("set")
+    assert main(["prepare", "video", str(clip), "--out", str(out), "--workers", "0", *options]) == 2
+    assert message in capsys.readouterr().err
+    assert not (out / "frames.sqlite").exists()
+
+
+def test_the_classifier_of_masks_outvotes_wrong_labels():
+    generator = torch.Generator().manual_seed(0)
+    truth = torch.rand(2000, generator=generator) < 0.3
+    features = torch.randn(2000, 8, generator=generator) + 5 * truth[:, None]
+    weight, bias = mask_classifier(features, (truth ^ (torch.arange(2000) % 10 == 0)).float())
+    assert torch.equal(features @ weight + bias > 0, truth)
+
+
+def test_the_verdict_counts_landmarks_on_a_mask_and_the_area_near_them():
+    mask = np.zeros((100, 100), bool)
+    mask[30:70, 30:70] = True  # a landmark covers what is within 10 pixels
+    on_subject, covered = compare_with_mask(np.array([[0.0, 0.0], [0.9, 0.9]]), mask)
+    assert on_subject == 0.5
+    assert covered == pytest.approx(np.pi * 10**2 / 40**2, abs=0.01)
+    points = np.random.default_rng(0).uniform(-1, 1, (9, 3, 2))
+    assert count_distinct(np.concatenate((points, points[:, :2] + 0.001), axis=1)) == 3
