@@ -34,9 +34,9 @@ class RawClip:
         visible: see Shapes; all visible if None.
         scene: the static background of the whole camera view, (h, w, 3) uint8 RGB, possibly
             downscaled; None if unknown.
-        masks: of the subject in each frame, as a finder has drawn them; empty if there are none.
-        camera: (T, 3, 3) homographies that take the background from each frame's predecessor to
-            it, in original pixels; NaN where unknown. None for a static camera.
+        subject_masks: for each frame, as a finder has drawn them; empty if there are none.
+        camera_steps: (T, 3, 3) homographies that take the background from each frame's
+            predecessor to it, in original pixels; NaN where unknown. None for a static camera.
         finding: what the finder says of the clip, as plain data; None if there was no finder.
     """
 
@@ -51,8 +51,8 @@ class RawClip:
     visible: Array | None = None
     scene: Array | None = None
     _: KW_ONLY  # so that the fields of a subclass keep their positions
-    masks: Sequence[Mask | None] = ()
-    camera: Array | None = None
+    subject_masks: Sequence[Mask | None] = ()
+    camera_steps: Array | None = None
     finding: Mapping[str, Any] | None = None
 
 

@@ -84,7 +84,7 @@ class Mask:
             raise ValueError(f"the pixels of a mask must be (h, w), not {pixels.shape}.")
         self._shape = pixels.shape
         self._bits = zlib.compress(np.packbits(pixels).tobytes())
-        self.window: Box = (0, 0, *pixels.shape[::-1]) if window is None else window
+        self.window: Box = (0, 0, pixels.shape[1], pixels.shape[0]) if window is None else window
 
     @property
     def pixels(self) -> Array:

@@ -23,6 +23,7 @@ GRID_SIZE = (12, 8)  # columns and rows
 MIN_CHANGED_PIXELS = 0.01  # of a cell, for it to count as changed
 # Of the cells. Over a plain background, a camera may move without changing more.
 MAX_CHANGED_CELLS = 0.35
+CUT_PERCENTILE = 85
 NUM_COMPARED_FRAMES = 16
 MIN_EDGE_PIXELS = 0.01  # of a frame; with fewer, it is blank
 
@@ -91,9 +92,9 @@ def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
 
 def _has_one_background(footage: Footage) -> bool:
     camera = footage.camera
-    if camera.cuts or camera.takes_photographs:
+    if camera.takes_photographs:
         return False
-    if not camera.moves:
+    if camera.is_static:
         return True
     frames = footage.samples[:: max(len(footage.samples) // NUM_COMPARED_FRAMES, 1)]
     background = median_image(frames)
@@ -102,7 +103,8 @@ def _has_one_background(footage: Footage) -> bool:
         is_changed = color_difference(frame, background) > MIN_CONTRAST
         cells = cv2.resize(is_changed.astype(np.float32), GRID_SIZE, interpolation=cv2.INTER_AREA)
         shares.append((cells > MIN_CHANGED_PIXELS).mean())
-    return bool(np.median(shares) <= MAX_CHANGED_CELLS)
+    # a short shot counts, but not a hand that passes over the lens
+    return bool(np.percentile(shares, CUT_PERCENTILE if camera.cuts else 50) <= MAX_CHANGED_CELLS)
 
 
 def _is_blank(footage: Footage) -> bool:

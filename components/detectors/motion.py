@@ -19,7 +19,7 @@ from components.data.motion.blobs import (
     group_blobs,
     mask_blobs,
 )
-from components.data.motion.camera import camera_compensated_blobs
+from components.data.motion.camera import MAX_STATIC_SHIFT, camera_compensated_blobs, camera_motion
 from components.data.motion.crop_boxes import track_boxes
 from components.data.motion.crop_notes import (
     LABELS_HINT,
@@ -56,6 +56,7 @@ MAX_GROUP_SPEED = 5.0
 MAX_JUMP_FRACTION = 0.1  # of the frames; with more jumps, they were picked from a longer recording
 # In a typical frame of a crowd, or of leaves in the wind, so many blobs span so much of the width.
 MIN_BUSY_BLOBS, MIN_BUSY_SPAN = 8, 0.85
+MIN_BUSY_CHANGE = 0.1  # of the pixels; specks of bedding change far fewer
 MAX_LOCATED_LENGTH = 1.5  # of a crop's side; a larger blob in a picture is a change of scene
 NOTHING_MOVES = "nothing moves in it, so the whole image is used."
 
@@ -110,8 +111,10 @@ class Motion:
             )
         samples, fps = footage.samples, footage.fps
         background, threshold = estimate_background(samples)
-        changes_much = changed_fraction(samples, background) > MAX_STATIC_CHANGE
-        is_static = not (changes_much and footage.camera.moves)
+        change = changed_fraction(samples, background)
+        changes_much = change > MAX_STATIC_CHANGE
+        # Aligning helps only if distant frames have something in common.
+        is_static = not changes_much or camera_motion(samples) <= MAX_STATIC_SHIFT
         is_unsteady = changes_much and is_static  # as when frames have too little in common
         notes = [] if is_static else [f"subjects are then harder to find. {LABELS_HINT}"]
         if is_static:
@@ -133,7 +136,7 @@ class Motion:
                 f"no subject is visible for {self.min_frames} frames, so the whole image is used."
             )
             return Subjects(notes=[*notes, note])
-        is_busy = not multiple and _is_busy(found.blobs, size[0])
+        is_busy = not multiple and change > MIN_BUSY_CHANGE and _is_busy(found.blobs, size[0])
         doubt = "things move all over the image" if is_busy else ""
         crops = [
             track_boxes(track, size, fps, footage.crop_scale, not multiple) for track in tracks

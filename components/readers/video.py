@@ -37,6 +37,7 @@ from components.data.sources.label_matching import match_frames
 from components.data.subjects.find import DEFAULT_FINDER, MOTION_FINDER, find_subjects
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
+from registry._compat.pickles import fills_old_pickles
 from registry.io.folders import LeftOut
 from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
@@ -56,6 +57,9 @@ class _Search(NamedTuple):
 
 
 @READERS.register_module("readers/video")
+@fills_old_pickles(
+    _finder=None, _prompt=None, _default_finders=lambda _: {}, earlier_finders=lambda _: {}
+)
 class Video:
     """One clip per tracked subject, while it is visible; without `autocrop`, one per recording.
 
@@ -152,7 +156,7 @@ class Video:
         if self._prompt and len(self.recordings) > 1:
             raise ValueError(
                 f"a subject is a place in one recording, but there are {len(self.recordings)}. "
-                "Give each its own command."
+                "Prepare each into a set of its own."
             )
 
     def annotate(self, labels: Labels, file: str) -> None:
@@ -428,9 +432,9 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
     }
     return {
         "boxes": track.crops if track else None,
-        "masks": track.masks if track else (),
+        "subject_masks": track.masks if track else (),
         "scene": subjects.scene,
-        "camera": None if steps is None else steps[frames.start : frames.stop],
+        "camera_steps": None if steps is None else steps[frames.start : frames.stop],
         "finding": finding if subjects.finder else None,
     }
 

@@ -92,12 +92,15 @@ def iter_masked_images(
 def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torch.device) -> None:
     if not isinstance(frames, Frames):
         return
+    findings = frames.findings()
     # Masks by motion lack whatever rests, which the features' own foreground has.
-    if all(finding.get("rough_masks", True) for finding in frames.findings()):
+    if all(finding.get("rough_masks", True) for finding in findings):
         return
-    indices = [index for _, clip in frames.clip_ranges() for index in clip]
-    chosen = [indices[i] for i in training_subset(len(indices), cache.train_size, NUM_FIT_IMAGES)]
-    num_masks = sum(frames.subject_mask(index) is not None for index in chosen)
+    clips = zip(frames.clip_ranges(), findings)
+    places = [(i, finding.get("rough_masks", True)) for (_, clip), finding in clips for i in clip]
+    places = [places[i] for i in training_subset(len(places), cache.train_size, NUM_FIT_IMAGES)]
+    chosen = [index for index, _ in places]
+    num_masks = sum(not rough and frames.subject_mask(i) is not None for i, rough in places)
     if num_masks >= MIN_MASKED_SHARE * len(chosen):
         for part in encoder.modules():
             call_optional(

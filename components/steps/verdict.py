@@ -24,6 +24,7 @@ NUM_CAMERA_FRAMES = 7
 MASK_TOLERANCE = 0.03  # of the image's side, by which a landmark may lie beside a mask
 COVER_RADIUS = 0.25  # of the root of the subject's area
 MIN_ON_SUBJECT = 0.7
+MIN_ON_MOVING = 0.25  # a part that rests is missing from masks by motion
 MIN_SEPARATION = 0.04  # 2 % of the image; two landmarks that stay closer are one
 MIN_DISTINCT_SHARE = 0.5
 PREPARE_HINT = "Run `keypoint-zoo prepare video` on the recording, which draws the subject's masks."
@@ -51,30 +52,29 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[st
     if num_distinct < MIN_DISTINCT_SHARE * num_landmarks:
         warnings.append("warning: most landmarks coincide. Train for longer, or with fewer.")
     frames = unwrap_dataset(dataset)
-    if shares := _compare_with_masks(pipeline, frames):
-        on_subject, covered = shares
-        findings.insert(
-            0, f"{on_subject:.0%} lie on the subject, and they cover {covered:.0%} of it"
-        )
-        if on_subject < MIN_ON_SUBJECT:
-            warnings.append(
-                "warning: many landmarks lie on the background. If the outlines in the set's "
-                "folder `sheets` are right, train discovery_frames, which learns from them."
-            )
-    else:
+    shares, is_rough = _compare_with_masks(pipeline, frames), _has_rough_masks(frames)
+    if shares is None:
         findings.append("without masks, it is unknown whether they lie on the subject")
-        if _camera_moves(frames):
+    else:
+        what = "what moves" if is_rough else "the subject"
+        findings.insert(0, f"{shares[0]:.0%} lie on {what}, and they cover {shares[1]:.0%} of it")
+        if shares[0] < (MIN_ON_MOVING if is_rough else MIN_ON_SUBJECT):
             warnings.append(
-                "warning: the camera moves and the data have no masks, so the landmarks may well "
-                f"lie on the background. {PREPARE_HINT}"
+                f"warning: many landmarks do not lie on {what}. Look at the outlines in the set's "
+                "folder `sheets`. Of the configs, discovery_frames keeps to the subject best."
             )
+    if (shares is None or is_rough) and _camera_moves(frames):
+        warnings.append(
+            "warning: the camera moves, and the data have no masks that allow for that. The "
+            f"landmarks may well lie on the background. {PREPARE_HINT}"
+        )
     if doubt := _find_doubt(frames):
         warnings.append(
             f"warning: `prepare video` was unsure of the subject: {doubt}. Check the outlines in "
             f"the set's folder `sheets`. {POINTING_HINT}"
         )
     warnings = list(filter(None, warnings))
-    verdict = "doubtful" if warnings else "plausible"
+    verdict = "doubtful" if warnings else "undecided" if shares is None else "plausible"
     return [f"verdict without labels: {verdict}; {'; '.join(findings)}", *warnings]
 
 
@@ -128,6 +128,11 @@ def _camera_moves(frames: Any) -> bool:
     chosen = (clip[i] for i in evenly_spaced(len(clip), NUM_CAMERA_FRAMES))
     images = np.stack([downscale(frames.image(index)) for index in chosen])
     return camera_motion(images) > MAX_STATIC_SHIFT
+
+
+def _has_rough_masks(frames: Any) -> bool:
+    findings = frames.findings() if isinstance(frames, Frames) else []
+    return any(finding.get("rough_masks") for finding in findings)
 
 
 def _find_doubt(frames: Any) -> str:

@@ -85,7 +85,7 @@ def estimate_clip_background(read: Callable[[int], Array], windows: Array) -> Ba
         )  # fmt: skip
     aligned[aligned > 255] = UNOBSERVED  # includes pixels interpolated with the border
     is_observed = aligned[..., 0] < UNOBSERVED
-    observed = is_observed.any(axis=0).astype(np.uint8)
+    observed = np.asarray(is_observed.any(axis=0), np.uint8)
     image = masked_median_image(aligned, is_observed)
     return background._replace(
         image=inpaint_foreground(image, aligned, observed), observed=observed

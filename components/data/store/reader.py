@@ -486,9 +486,8 @@ class FrameStore:
             return None
         if chosen := self.about.get("options", {}).get("finder"):
             return dict(chosen)
-        names = {
-            self.finding(clip).get("finder", MOTION_FINDER) for clip in range(len(self._clips))
-        }
+        findings = filter(None, map(self.finding, range(len(self._clips))))
+        names = {finding["finder"] for finding in findings}
         # a model of a static camera may later meet a moving one, so it leaves the choice open
         return {"type": names.pop()} if len(names) == 1 and MOTION_FINDER not in names else None
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 
 import numpy as np
@@ -28,10 +28,15 @@ class Comparison:
         has_recordings: whether the clips are the user's own recordings, whose content may change.
     """
 
+    _complete_files: Collection[str] = ()  # recordings that the set had whole before this command
+
     def __init__(self, database: sqlite3.Connection, out: Path, has_recordings: bool) -> None:
         self.database, self.out, self.has_recordings = database, out, has_recordings
         self._names: dict[str, set[str]] = defaultdict(set)  # of the given clips, by their file
         self._changed_points: list[tuple[str | None, int]] = []  # and the number of their frame
+        is_complete = "EXISTS (SELECT 1 FROM about WHERE key = 'complete')"
+        rows = database.execute(f"SELECT DISTINCT file FROM clips WHERE {is_complete}")
+        self._complete_files = {file for (file,) in rows}
 
     def iter_new(self, clips: Iterable[RawClip]) -> Iterator[RawClip]:
         """Yield the clips that no earlier run has written or left out.
@@ -48,6 +53,8 @@ class Comparison:
             if row := self.database.execute(query, (clip.name,)).fetchone():
                 self._compare(clip, *row)
             elif not self._is_skipped(clip.name):
+                if clip.finding is not None and clip.file in self._complete_files:
+                    raise self._error(f"has other crops of '{clip.file}' than are found now")
                 yield clip
 
     def finish(self) -> int:

@@ -20,11 +20,11 @@ def encode_subject(
 ) -> tuple[bytes | None, bytes | None]:
     """Return the columns ``mask`` and ``camera`` of a frame, whose image shows this window."""
     mask = camera = None
-    if clip.masks and (found := clip.masks[t]) is not None:
+    if clip.subject_masks and (found := clip.subject_masks[t]) is not None:
         pixels = draw_mask(found, window, (size, size)).astype(np.uint8)
         mask = cv2.imencode(".png", 255 * pixels, (cv2.IMWRITE_PNG_BILEVEL, 1))[1].tobytes()
-    if clip.camera is not None and np.isfinite(clip.camera[t]).all():
-        camera = clip.camera[t].astype("<f8").tobytes()
+    if clip.camera_steps is not None and np.isfinite(clip.camera_steps[t]).all():
+        camera = clip.camera_steps[t].astype("<f8").tobytes()
     return mask, camera
 
 
@@ -41,5 +41,10 @@ def decode_mask(data: bytes, size: Sequence[int]) -> Array | None:
 def read_finders(database: sqlite3.Connection) -> dict[str, str]:
     """Return the finder of each recording in a set; earlier releases had only that by motion."""
     rows = database.execute("SELECT file, record FROM clips LEFT JOIN findings ON clip = number")
-    records = {file: json.loads(record or "{}") for file, record in rows}
-    return {file: record.get("finder", MOTION_FINDER) for file, record in records.items()}
+    finders: dict[str, str] = {}
+    for file, record in rows:
+        if record:
+            finders[file] = json.loads(record)["finder"]
+        else:  # also a clip that is cut around labels, which says nothing of its recording
+            finders.setdefault(file, MOTION_FINDER)
+    return finders

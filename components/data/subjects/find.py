@@ -19,7 +19,8 @@ from registry.type_aliases import Array
 DEFAULT_FINDER = "detectors/auto"
 MOTION_FINDER = "detectors/motion"
 POINTING_HINT = (
-    "To choose the subject, add --subject X,Y with a pixel on it in the first frame, or X,Y@FRAME."
+    "To choose the subject, crop that recording by itself with another --out, and add --subject "
+    "X,Y: a pixel on it in the first frame, or X,Y@FRAME."
 )
 MIN_REPORTED_ABSENCE = 0.02  # of the frames
 
@@ -33,15 +34,17 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     if not footage.num_frames:
         return Subjects()
     name = finder_name(finder)
-    if footage.prompt is not None and not getattr(finder, "follows_prompt", False):
-        raise ValueError(f"{name} cannot be told the subject. Leave out --subject, or --finder.")
+    follows_prompt = getattr(finder, "follows_prompt", False)
+    if footage.prompt is not None and not follows_prompt:
+        raise ValueError(f"{name} cannot be told the subject. Add --finder features instead.")
     found = finder.find(footage)
     if not isinstance(found, Subjects):
         raise ValueError(f"{name} must return Subjects, not {type(found).__name__}.")
     tracks = [_complete(track, footage, name) for track in found.tracks]
     notes = [*describe_camera(footage.camera), *found.notes]
     if found.doubt:
-        notes.append(f"warning: the subject is uncertain: {found.doubt}. {POINTING_HINT}")
+        hint = f" {POINTING_HINT}" if follows_prompt else ""
+        notes.append(f"warning: the subject is uncertain: {found.doubt}.{hint}")
     return replace(found, tracks=tracks, notes=notes, finder=found.finder or name)
 
 

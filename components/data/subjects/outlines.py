@@ -67,10 +67,7 @@ def draw_outlines(
 
 
 def snap_to_colours(image: Array, scores: Array) -> Array:
-    """Return a mask (h, w) bool that follows the edges of an image, by GrabCut.
-
-    Source: Rother et al., GrabCut, 2004
-    """
+    """Return a mask (h, w) bool that follows the edges of an image, by OpenCV's GrabCut."""
     scale = min(OUTLINE_SIZE / max(image.shape[:2]), 1)
     size = [max(round(scale * side), 1) for side in image.shape[1::-1]]
     image = cv2.resize(image, size, interpolation=cv2.INTER_AREA)

@@ -1,6 +1,6 @@
 """SAM 2 of the transformers library, which redraws a rough mask.
 
-Source: Ravi et al., SAM 2: Segment Anything in Images and Videos, 2024.
+Its paper is Ravi et al., SAM 2: Segment Anything in Images and Videos, 2024.
 """
 
 from __future__ import annotations

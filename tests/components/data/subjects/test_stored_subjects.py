@@ -90,6 +90,19 @@ def test_a_set_names_the_finder_that_was_chosen_for_it(clip):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("no_download")
+def test_a_label_beside_the_subject_does_not_change_the_finder_of_a_repeated_command(clip):
+    labels = clip.with_name("labels.csv")
+    labels.write_text("file,a_x,a_y,b_x,b_y\n002.png,78,48,95,50\n005.png,5,6,20,12\n")
+    out = prepare(clip, "--set", f"annotations={labels}")
+    names = FrameStore(out).names()
+    assert names == ["clip", "clip/instances/1"]
+    prepare(clip, "--set", f"annotations={labels}")
+    assert FrameStore(out).names() == names
+    assert FrameStore(out, 8).describe_framing()["finder"] == {"type": "detectors/features"}
+
+
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_summaries")
 def test_a_model_remembers_its_finder_and_learns_from_the_masks(clip, finder, tmp_path):
     backbone = {"name": "resnet10t", "weights": "random", "layers": (1,), "input_size": 64}
