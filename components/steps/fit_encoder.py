@@ -9,7 +9,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.datasets.frames import Frames
 from registry._compat.members import call_optional
 from registry.contract import need
 from registry.data.loader import (
@@ -23,7 +22,7 @@ from registry.data.loader import (
 )
 from registry.errors import ConfigError
 from registry.framing import unwrap_dataset
-from registry.roles import ENCODERS
+from registry.roles import DATASETS, ENCODERS
 
 NUM_FIT_IMAGES = 128
 NUM_FIT_POSES = 1000
@@ -34,6 +33,11 @@ MIN_MASKED_SHARE = 0.5  # of the frames; fewer masks do not speak for the others
 def is_head(encoder: Any) -> bool:
     """Return whether an encoder is ``encoders/head``, which every pipeline fits to its images."""
     return isinstance(encoder, ENCODERS.get("encoders/head"))
+
+
+def is_frames(dataset: Any) -> bool:
+    """Return whether a dataset is ``datasets/frames``, which may have a finder's masks."""
+    return isinstance(dataset, DATASETS.get("datasets/frames"))
 
 
 def read_prior_poses(prior: Any, prior_size: int | None, seed: int) -> Tensor | None:
@@ -79,7 +83,7 @@ def fit_to_images(
 
 
 def iter_masked_images(
-    frames: Frames, indices: Sequence[int], device: torch.device
+    frames: Any, indices: Sequence[int], device: torch.device
 ) -> Iterator[tuple[Tensor, Tensor]]:
     """Yield images (B, 3, H, W) and masks (B, 1, H, W) of those of some frames that have a mask."""
     masks = ((index, frames.subject_mask(index)) for index in indices)
@@ -90,7 +94,7 @@ def iter_masked_images(
 
 
 def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torch.device) -> None:
-    if not isinstance(frames, Frames):
+    if not is_frames(frames):
         return
     findings = frames.findings()
     # Masks by motion lack whatever rests, which the features' own foreground has.

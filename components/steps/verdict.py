@@ -11,9 +11,8 @@ import torch
 from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
 from components.data.motion.foreground import downscale
 from components.data.subjects.find import POINTING_HINT
-from components.datasets.frames import Frames
 from components.ops.pixel_coordinates import to_pixel
-from components.steps.fit_encoder import iter_masked_images
+from components.steps.fit_encoder import is_frames, iter_masked_images
 from components.steps.still_landmarks import describe_stillness, predict_some
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.framing import unwrap_dataset
@@ -105,7 +104,7 @@ def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:
 @torch.no_grad()
 def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | None:
     """Return the means of `compare_with_mask` over some frames; None without masks."""
-    if not isinstance(frames, Frames):
+    if not is_frames(frames):
         return None
     device = next(pipeline.parameters()).device
     indices = [index for _, clip in frames.clip_ranges() for index in clip]
@@ -120,7 +119,7 @@ def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | Non
 
 def _camera_moves(frames: Any) -> bool:
     """Return what the finder has said of the camera, or else measure that in the longest clip."""
-    if not isinstance(frames, Frames):
+    if not is_frames(frames):
         return False
     if any(findings := frames.findings()) or frames.crop_scale:  # crops move in any case
         return any(finding.get("camera_moves") for finding in findings)
@@ -131,10 +130,10 @@ def _camera_moves(frames: Any) -> bool:
 
 
 def _has_rough_masks(frames: Any) -> bool:
-    findings = frames.findings() if isinstance(frames, Frames) else []
+    findings = frames.findings() if is_frames(frames) else []
     return any(finding.get("rough_masks") for finding in findings)
 
 
 def _find_doubt(frames: Any) -> str:
-    findings = frames.findings() if isinstance(frames, Frames) else []
+    findings = frames.findings() if is_frames(frames) else []
     return str(next(filter(None, (finding.get("doubt") for finding in findings)), ""))

@@ -125,7 +125,7 @@ def test_checkpoint_is_plain_data(uninterrupted):
     """Everything in a checkpoint loads without running code (``weights_only=True``, by load)."""
     assert set(uninterrupted) == {
         "iteration", "config", "model", "ema", "ema_count", "optimizer", "ranks", "batch",
-        "hooks", "stopped_early", "precision", "preprocess",
+        "hooks", "stopped_early", "precision", "preprocess", "threads",
     }  # fmt: skip
     assert json.loads(uninterrupted["config"])["image_size"] == 32
 
