@@ -17,11 +17,11 @@ from components.data.formats.stand_ins import hide_stand_ins
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.moved_files import locate_files
-from components.detectors.motion import Motion
+from components.data.subjects.find import MOTION_FINDER
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
-from registry.roles import READERS
+from registry.roles import DETECTORS, READERS
 
 
 @READERS.register_module("readers/deeplabcut")
@@ -92,7 +92,7 @@ class DeepLabCut:
         self.edges = tuple((names.index(a), names.index(b)) for a, b in edges)
         options: dict[str, Any] = {"autocrop": autocrop, "crop_scale": crop_scale}
         # labelled frames lie far apart, so only this finder crops them as it crops their videos
-        options["finder"] = Motion() if autocrop else None
+        options["finder"] = DETECTORS.get(MOTION_FINDER)() if autocrop else None
         stems = {Path(video).stem for video in config.videos}
         self.labelled = []
         for file, labels in tables.items():
