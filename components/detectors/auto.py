@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import cv2
 import numpy as np
@@ -51,8 +52,8 @@ class Auto:
     def __init__(
         self, *, static: SubjectFinder | None = None, moving: SubjectFinder | None = None
     ) -> None:
-        self.static: SubjectFinder = static or Motion()
-        self.moving: SubjectFinder = moving or Features()
+        self.static: Any = static or Motion()
+        self.moving: Any = moving or Features()
 
     def find(self, footage: Footage) -> Subjects:
         """Return the subjects of the finder that suits the recording.

@@ -168,8 +168,8 @@ def animate(
         _check_length(video, reference_frame or 0, is_portrait)
 
     if crops_faces:
-        finder, _ = _load_fast(face_model or DEFAULT_FACE_MODEL)
-        faces = FacePair(finder, picture, video, box, driving_box, reference_frame)
+        face_finder, _ = _load_fast(face_model or DEFAULT_FACE_MODEL)
+        faces = FacePair(face_finder, picture, video, box, driving_box, reference_frame)
         iter_crops = partial(_iter_crops, model, video, faces.driving_window())
         inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
     else:

@@ -137,8 +137,8 @@ def _prompted_region(
         return np.asarray(inside > 0.5)
     alike = classifier.similarity(index, row, column) > MIN_PROMPT_SIMILARITY
     covering = (cue > 0.5 for cue in cues if cue[row, column] > 0.5)
-    labels = cv2.connectedComponents(next(covering, alike).astype(np.uint8))[1]
-    return np.asarray(labels == labels[row, column])
+    regions = cv2.connectedComponents(next(covering, alike).astype(np.uint8))[1]
+    return np.asarray(regions == regions[row, column])
 
 
 def _follow_regions(

@@ -92,7 +92,8 @@ def dense_flow(first: Array, second: Array) -> Array:
 
 def pixel_grid(shape: Sequence[int]) -> Array:
     """Return x and y (h, w, 2) float32 of each pixel of an image of this (height, width)."""
-    return np.stack(np.indices(shape[:2], np.float32)[::-1], axis=-1)
+    rows, columns = np.indices(shape[:2], np.float32)
+    return np.stack((columns, rows), axis=-1)
 
 
 def _choose_frames(footage: Footage, interval: float) -> Iterator[tuple[int, range]]:

@@ -47,7 +47,7 @@ class AttendingBackbone(nn.Module):
     def __init__(self, name: str, weights: str, layers: Sequence[int]) -> None:
         super().__init__()
         backbone: Any = load_backbone(name, weights, fixed_input_size(name), layers)
-        self.model: Any = getattr(backbone, "model", None)
+        self.model: Any = getattr(backbone, "model", backbone)
         if type(self.model).__name__ != "VisionTransformer" or self.model.cls_token is None:
             raise ConfigError(
                 f"'{name}' is not a VisionTransformer of timm with a class token. Take one such as "
