@@ -22,8 +22,9 @@ MIN_AGREEMENT = 0.5  # IoU with the outline by colours, below which SAM 2 has dr
 class Sam2(Features):
     """Finds the subject as ``detectors/features`` does; SAM 2 then draws it in each keyframe.
 
-    The masks are sharper, and take about twice as long. SAM 2 has learned from labelled masks, so
-    what learns from these is no longer free of labels. It needs the extra ``sam``, and downloads
+    This is slower, and meant for sharper masks. SAM 2 has learned from labelled masks, so a model
+    that learns from its outlines depends on labels too.
+    It needs the extra ``sam``, and downloads
     SAM 2.1 once (156 MB, Apache-2.0).
 
     Args:

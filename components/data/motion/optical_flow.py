@@ -37,10 +37,15 @@ def dis_flow(target: Array, source: Array) -> Array:
             f"at least {MIN_SIDE}."
         )
     grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in (target, source)]
+    flow: Array = dense_flow(*grey) * np.array([2 / width, 2 / height], np.float32)
+    return flow
+
+
+def dense_flow(first: Array, second: Array) -> Array:
+    """Return how far each pixel of a gray image (h, w) moves to the next, (h, w, 2) in pixels."""
     # Any: the stub asks for an initial flow, which may be None
     estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-    flow: Array = estimator.calc(*grey, None) * np.array([2 / width, 2 / height], np.float32)
-    return flow
+    return np.asarray(estimator.calc(first, second, None))
 
 
 def downsample_flow(flow: Array, stride: int) -> Array:

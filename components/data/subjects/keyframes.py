@@ -7,11 +7,11 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Any
 
 import cv2
 import numpy as np
 
+from components.data.motion.optical_flow import dense_flow
 from components.data.subjects.footage import Footage
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
@@ -82,12 +82,6 @@ def shrink(frame: Array) -> Array:
     if scale >= 1:
         return frame
     return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_LINEAR)
-
-
-def dense_flow(first: Array, second: Array) -> Array:
-    """Return how far each pixel of a gray image (h, w) moves to the next, (h, w, 2) in pixels."""
-    estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-    return np.asarray(estimator.calc(first, second, None))
 
 
 def pixel_grid(shape: Sequence[int]) -> Array:

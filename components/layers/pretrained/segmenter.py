@@ -19,7 +19,7 @@ from registry.errors import ConfigError, format_error
 from registry.io.downloads import MissingWeightsError, hub_file
 from registry.type_aliases import Array
 
-# Pixels. It was trained at 1024, but a crop has no more detail, and this is five times as fast.
+# Pixels. It was trained at 1024, but a crop has no more detail, and this has a quarter of them.
 INPUT_SIZE = 512
 MASK_SIZE = 256
 FEATURE_STRIDES = (4, 8, 16)
