@@ -9,7 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from registry._compat.members import call_optional
+from registry._compat.members import call_optional, find_method
 from registry.contract import need
 from registry.data.loader import (
     RunCache,
@@ -107,6 +107,5 @@ def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torc
     num_masks = sum(not rough and frames.subject_mask(i) is not None for i, rough in places)
     if num_masks >= MIN_MASKED_SHARE * len(chosen):
         for part in encoder.modules():
-            call_optional(
-                part, "learn_masks", "batches", iter_masked_images(frames, chosen, device)
-            )
+            if learn_masks := find_method(part, "learn_masks", 1):
+                learn_masks(iter_masked_images(frames, chosen, device))
