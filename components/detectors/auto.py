@@ -54,6 +54,8 @@ class Auto:
     ) -> None:
         self.static: Any = static or Motion()
         self.moving: Any = moving or Features()
+        self.candidates = self.moving, self.static
+        self._download_error: ConfigError | None = None
 
     def find(self, footage: Footage) -> Subjects:
         """Return the subjects of the finder that suits the recording.
@@ -70,12 +72,15 @@ class Auto:
             if not first.doubt and (NOTHING_MOVES not in first.notes or _is_blank(footage)):
                 return first
         try:
+            if self._download_error is not None:  # each attempt may wait for a timeout
+                raise self._download_error
             second = _ask(self.moving, footage)
         except ConfigError as error:
             from registry.io.downloads import MissingWeightsError  # this imports torch
 
             if footage.prompt is not None or not isinstance(error, MissingWeightsError):
                 raise
+            self._download_error = error
             first = first or _ask(self.static, footage)
             warning = (
                 f"warning: {finder_name(self.moving)} would find the subject better, but its "

@@ -43,6 +43,7 @@ CHOSEN = [
     Journey("own with noise", framing="crop", transparent="black", layout="prepared video"),
     Journey("own with a part for training", transparent="scene", layout="video", has_test_set=True),
     Journey("own forecast", shape="tall", layout="clips", has_test_set=True),
+    Journey("forecast", layout="prepared by a finder"),
     Journey("own renderer", transparent="black", export="torch_export", exports_renderer=True),
     Journey("keypointgan", framing="region", layout="prepared"),
 ]

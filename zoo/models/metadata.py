@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -174,6 +176,25 @@ def find_plugins(model: Any) -> list[dict[str, str]]:
                 "requires": f"{distribution}>={version}",
             }
     return list(origins.values())
+
+
+def portable_finder(finder: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the config of a subject finder without its local paths, and warn of each."""
+    portable = {}
+    for key, value in finder.items():
+        if key != "type" and _is_local_path(value):
+            warnings.warn(
+                f"the subject finder's {key}={value!r} is a path on this machine, so the package "
+                "leaves it out, and crops with that argument's default.",
+                stacklevel=2,
+            )
+        else:
+            portable[key] = portable_finder(value) if isinstance(value, Mapping) else value
+    return portable
+
+
+def _is_local_path(value: Any) -> bool:
+    return isinstance(value, str) and (os.path.isabs(value) or os.path.exists(value))
 
 
 def find_local_modules(model: nn.Module, cfg: Mapping[str, Any]) -> list[str]:

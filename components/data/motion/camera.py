@@ -20,6 +20,8 @@ from components.data.motion.medians import median_image
 from registry.type_aliases import Array
 
 CORNER_CELL_SIZE = 40  # pixels; corners are detected in each cell of a grid
+TRACKING_WINDOW = 31  # pixels around a corner that are compared
+NARROW_WINDOW = 11  # the same beside a known subject, which leaves little room
 MIN_POINTS = 8
 MAX_ERROR = 1.0  # pixels by which a point of the background may miss the transform
 MIN_INLIER_SHARE = 0.3
@@ -86,7 +88,8 @@ def _aligns_edges(first: Array, second: Array, transform: Array) -> bool:
     warped = cv2.warpAffine(edges, transform, size)
     overlap = cv2.warpAffine(np.ones_like(edges), transform, size) == 1
     # the roots keep the strong edges of a subject from outweighing the background's
-    before, after = (np.abs(image**0.5 - target**0.5)[overlap].sum() for image in (edges, warped))
+    edges, warped, target = np.sqrt(np.maximum((edges, warped, target), 0))  # warps round below 0
+    before, after = (np.abs(image - target)[overlap].sum() for image in (edges, warped))
     return bool(after <= before)
 
 
@@ -96,9 +99,12 @@ def estimate_alignment(first: Array, second: Array) -> Array | None:
     return None if fit is None else fit[0]
 
 
-def estimate_homography(first: Array, second: Array) -> Array | None:
-    """Return the homography (3, 3) of the background from one frame to the next, or None."""
-    points, tracked = _track_corners(first, second)
+def estimate_homography(first: Array, second: Array, hidden: Array | None = None) -> Array | None:
+    """Return the homography (3, 3) of the background from one frame to the next, or None.
+
+    It follows no points near the pixels that are true in `hidden` (H, W).
+    """
+    points, tracked = _track_corners(first, second, hidden)
     if len(points) < MIN_POINTS:
         return None
     homography, inliers = cv2.findHomography(points, tracked, cv2.RANSAC, MAX_ERROR)
@@ -117,23 +123,27 @@ def _fit_similarity(points: Array, tracked: Array) -> tuple[Array, Array] | None
     return transform, points[inliers.ravel() > 0]
 
 
-def _track_corners(first: Array, second: Array) -> tuple[Array, Array]:
+def _track_corners(first: Array, second: Array, hidden: Array | None = None) -> tuple[Array, Array]:
     """Return corners (N, 1, 2) of one frame, and their places in another."""
     gray: list[Any] = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY) for frame in (first, second)]
     # corners from every cell, because the strongest ones often lie on the subject
     height, width = gray[0].shape
+    window = (TRACKING_WINDOW if hidden is None else NARROW_WINDOW,) * 2
+    is_free = np.ones((height, width), np.uint8)
+    if hidden is not None:
+        is_free -= cv2.dilate(hidden.astype(np.uint8), np.ones(window))
     cell_corners = [np.empty((0, 1, 2), np.float32)]
     for top in range(0, height, CORNER_CELL_SIZE):
         for left in range(0, width, CORNER_CELL_SIZE):
-            cell = gray[0][top : top + CORNER_CELL_SIZE, left : left + CORNER_CELL_SIZE]
-            corners = cv2.goodFeaturesToTrack(cell, 4, 0.05, 6)
+            cell = np.s_[top : top + CORNER_CELL_SIZE, left : left + CORNER_CELL_SIZE]
+            corners = cv2.goodFeaturesToTrack(gray[0][cell], 4, 0.05, 6, mask=is_free[cell])
             if corners is not None:
                 cell_corners.append(corners.reshape(-1, 1, 2) + np.array([left, top], np.float32))
     points = np.concatenate(cell_corners)
     if not len(points):
         return points, points
     lucas_kanade: Any = cv2.calcOpticalFlowPyrLK  # its type stub does not allow None
-    tracked, status, _ = lucas_kanade(*gray, points, None, winSize=(31, 31), maxLevel=4)
+    tracked, status, _ = lucas_kanade(*gray, points, None, winSize=window, maxLevel=4)
     is_tracked = status.ravel() == 1
     return points[is_tracked], tracked[is_tracked]
 

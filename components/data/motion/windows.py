@@ -18,6 +18,7 @@ CENTER_SECONDS = 0.15  # standard deviation of the smoothing of a crop's path
 SIDE_SECONDS = 0.6  # and of its side, which follows a zoom but not a stride
 MAX_LAG = 1 / 16  # of its side, by which a crop may stay behind its subject
 MIN_FIT = 1.05  # a crop is at least so many times as long as the subject, if crop_scale allows
+MIN_VISIBLE = 0.4  # of its length in nearby frames; a shorter subject is mostly hidden
 MIN_SIDE = 16.0  # pixels
 
 
@@ -56,6 +57,9 @@ def follow_boxes(boxes: Array, fps: float, crop_scale: float) -> Array:
     """Return squares (T, 4) that follow boxes (T, 4) smoothly, also in their size."""
     boxes = interpolate_boxes(boxes)
     centers, lengths = box_centers(boxes), boxes[:, 2:].max(axis=1, keepdims=True).clip(1)
+    # a sliver of a subject that enters would shrink the crops of the frames around it
+    longest = cv2.dilate(lengths, np.ones((2 * round(SIDE_SECONDS * fps) + 1, 1)))
+    lengths = np.where(lengths < MIN_VISIBLE * longest, longest, lengths)
     sides = crop_scale * np.exp(smooth(np.log(lengths), SIDE_SECONDS * fps))
     needed = min(MIN_FIT, crop_scale) * smooth(lengths, CENTER_SECONDS * fps)
     sides = np.maximum(sides, needed).clip(MIN_SIDE)
@@ -79,6 +83,19 @@ def window_affine(window: Sequence[float], size: Sequence[int]) -> Array:
     scale_x, scale_y = window[2] / size[0], window[3] / size[1]
     left, top = window[0] + (scale_x - 1) / 2, window[1] + (scale_y - 1) / 2
     return np.array([[scale_x, 0, left], [0, scale_y, top], [0, 0, 1]])
+
+
+def step_between_windows(
+    step: Array, first: Sequence[float], second: Sequence[float], size: Sequence[int]
+) -> Array:
+    """Return a homography (3, 3) of two frames as one of their windows, at this (width, height)."""
+    return np.linalg.solve(window_affine(second, size), step @ window_affine(first, size))
+
+
+def inside_frame(window: Sequence[float], frame_size: Sequence[int], size: Sequence[int]) -> Array:
+    """Return which pixels (h, w) of a window lie in its frame; both sizes are (width, height)."""
+    x, y = (window[i] + window[i + 2] * (np.arange(size[i]) + 0.5) / size[i] for i in (0, 1))
+    return np.outer((y >= 0) & (y <= frame_size[1]), (x >= 0) & (x <= frame_size[0]))
 
 
 def move_window(

@@ -52,8 +52,8 @@ def locate_subject(finder: SubjectFinder, found: Subjects, picture: Array) -> Bo
     """Return the box of the subject in a picture (H, W, 3), given that of a recording."""
     if found.locate is not None:
         return found.locate(picture)
-    if found.finder != finder_name(finder):  # the one that it has chosen for the recording
-        finder = DETECTORS.build({"type": found.finder})
+    candidates = getattr(finder, "candidates", ())  # of one that chooses, as detectors/auto does
+    finder = next((each for each in candidates if finder_name(each) == found.finder), finder)
     footage = Footage(lambda: [picture], fps=1.0)
     try:
         tracks = find_subjects(finder, footage).tracks

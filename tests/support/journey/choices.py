@@ -26,6 +26,7 @@ LAYOUTS = {
     "video": recordings.as_video,
     "prepared": partial(recordings.as_prepared_set, layout=recordings.as_folder),
     "prepared video": partial(recordings.as_prepared_set, layout=recordings.as_video),
+    "prepared by a finder": recordings.as_set_with_masks,
 }
 EXPORTS = {  # format -> suffix, and how a program without this library reads the file
     "torchscript": (".pt", lambda file: torch.jit.load(file)),

@@ -12,6 +12,7 @@ from PIL import Image
 
 from components.data.store.writer import prepare
 from components.readers.video import Video
+from registry.subjects import Mask, Subjects, SubjectTrack
 
 WIDTH, HEIGHT = 72, 60
 CLIP_LENGTH = 4
@@ -85,4 +86,21 @@ def as_prepared_set(frames, fit, layout):
     options = {"raw": layout(frames, fit), "autocrop": False}
     origin = {"reader": "video", "options": options}
     prepare(Video(**options), "prepared", origin=origin, image_size=PREPARED_SIZE, fit=fit)
+    return "prepared"
+
+
+class DiscFinder:
+    """Masks the disc. Its crop is the whole frame, so that all stages can be compared."""
+
+    def find(self, footage):
+        masks = [Mask((frame == 255).all(axis=-1)) for frame in footage]
+        boxes = np.tile((0, 0, WIDTH, HEIGHT), (len(masks), 1))
+        return Subjects(tracks=[SubjectTrack(start=0, boxes=boxes, crops=boxes, masks=masks)])
+
+
+def as_set_with_masks(frames, fit):
+    options = {"raw": as_folder(frames, fit)}
+    origin = {"reader": "video", "options": options}
+    reader = Video(**options, finder=DiscFinder())
+    prepare(reader, "prepared", origin=origin, image_size=PREPARED_SIZE, fit="stretch")
     return "prepared"

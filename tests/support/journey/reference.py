@@ -32,7 +32,8 @@ def make_reference(journey, network, dataset):
     pixels = np.stack([frames.image(t) for t in range(NUM_FRAMES)])
     images = torch.from_numpy(pixels).permute(0, 3, 1, 2) / 255
     aspect = 1 if journey.is_prepared else images.shape[3] / images.shape[2]
-    corner, size = find_window(aspect, **FRAMINGS[journey.framing])
+    framing = {} if journey.layout == "prepared by a finder" else FRAMINGS[journey.framing]
+    corner, size = find_window(aspect, **framing)
 
     def find_points(images):
         xy = network.predict(images).landmarks.xy.numpy()

@@ -7,7 +7,9 @@ from torch.nn import functional as F
 
 from components.detectors.features import Features
 from components.layers.pretrained.attending_backbone import Patches
+from registry.subjects import Mask, Subjects, SubjectTrack
 from tests.support.tiny.recordings import floor
+from zoo.cli import main
 
 RED, BLUE = (215, 40, 30), (30, 60, 220)
 
@@ -67,3 +69,22 @@ class ColourFinder(Features):
     """`detectors/features` without its download."""
 
     _backbone = ColourBackbone()
+
+
+class RedFinder:
+    """What a plugin's author writes: boxes and masks, and nothing else."""
+
+    calls = 0
+    colour = RED
+
+    def find(self, footage):
+        type(self).calls += 1
+        masks = [(frame == self.colour).all(axis=-1) for frame in footage]
+        boxes = np.array([cv2.boundingRect(mask.astype(np.uint8)) for mask in masks])
+        return Subjects(tracks=[SubjectTrack(start=0, boxes=boxes, masks=[*map(Mask, masks)])])
+
+
+def prepare(clip, *options):
+    out = clip.with_name("set")
+    assert main(["prepare", "video", str(clip), "--out", str(out), "--workers", "0", *options]) == 0
+    return out

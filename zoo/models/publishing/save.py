@@ -27,6 +27,7 @@ from zoo.models.metadata import (
     describe_coordinates,
     describe_model,
     find_plugins,
+    portable_finder,
     pretrained_backbones,
 )
 from zoo.models.model import Model
@@ -118,6 +119,10 @@ def save(
         rebuilt, preprocess, Preprocess.from_record(preprocess)
     )
     _check_rebuilt(model, state, golden, name)
+    parts = [{**architecture["args"], "type": architecture["type"]}]
+    if "finder" in preprocess:
+        preprocess = {**preprocess, "finder": portable_finder(preprocess["finder"])}
+        parts.append(preprocess["finder"])
     config = {
         "format": schema.FORMAT,
         "format_version": schema.BACKBONES_FORMAT_VERSION if references else schema.FORMAT_VERSION,
@@ -126,7 +131,7 @@ def save(
         "task": model.task,
         "architecture": architecture,
         "components": _describe_components(rebuilt, architecture),
-        "plugins": find_plugins({**architecture["args"], "type": architecture["type"]}),
+        "plugins": find_plugins(parts),
         "preprocess": preprocess,
         "keypoints": keypoints,
         "coordinates": describe_coordinates(landmarks),

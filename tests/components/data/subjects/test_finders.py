@@ -6,15 +6,16 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.motion.windows import box_centers, draw_mask
-from components.data.subjects.find import find_subjects
+from components.data.motion.windows import box_centers, draw_mask, follow_boxes
+from components.data.subjects.find import find_subjects, locate_subject
 from components.data.subjects.footage import Footage
 from components.detectors.auto import Auto
 from components.detectors.features import Features
 from components.detectors.sam2 import Sam2
 from registry.errors import ConfigError
+from registry.io.downloads import MissingWeightsError
 from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
-from tests.support.tiny.handheld import BLUE, ColourFinder, shot
+from tests.support.tiny.handheld import BLUE, ColourFinder, RedFinder, shot
 from tests.support.tiny.recordings import animal, floor, walk
 
 FPS = 20.0
@@ -195,3 +196,32 @@ def test_dinov2_finds_the_subject_and_sam_draws_it():
     frames, masks = shot(3, (256, 160), pan=6)
     found = find(frames, Sam2())
     assert ious(found, masks).min() > 0.8
+
+
+def test_a_failed_download_is_not_repeated_for_each_recording():
+    attempts = []
+
+    class Offline:
+        def find(self, footage):
+            attempts.append(footage)
+            raise MissingWeightsError("offline")
+
+    finder = Auto(moving=Offline())
+    for _ in range(2):
+        assert any("cannot be downloaded" in note for note in find(shot(6)[0], finder).notes)
+    assert len(attempts) == 1
+
+
+def test_a_picture_goes_to_the_finder_that_was_configured_for_its_video():
+    finder = Auto(moving=RedFinder())
+    finder.moving.colour = BLUE
+    found = find(shot(6, bystander=True)[0], finder)
+    picture = np.zeros((100, 100, 3), np.uint8)
+    picture[10:20, 30:70] = BLUE
+    assert locate_subject(finder, found, picture) == (30, 10, 40, 10)
+
+
+def test_a_subject_that_enters_fits_into_its_crops():
+    boxes = np.tile((0.0, 0, 40, 200), (20, 1))
+    boxes[:2, 2:] = (2, 12), (10, 60)
+    assert (follow_boxes(boxes, FPS, 1.25)[:, 3] >= 200).all()

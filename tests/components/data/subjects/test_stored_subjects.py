@@ -1,5 +1,6 @@
 """A finder's result in a prepared set, and in the commands that share the finder."""
 
+import json
 import sqlite3
 
 import cv2
@@ -11,24 +12,24 @@ import registry
 import zoo
 from components.data.store.contact_sheets import OUTLINE_COLOUR
 from components.data.store.reader import FrameStore
+from components.datasets.frames import Frames
+from components.encoders.feature_head import FeatureHead
 from components.ops.stats.patch_features import mask_classifier
+from components.steps.fit_encoder import fit_to_images
 from components.steps.verdict import compare_with_mask, count_distinct
-from registry.subjects import Mask, Subjects, SubjectTrack
-from tests.support.tiny.handheld import RED, ColourBackbone, shot, write_frames
+from registry.build import build_model
+from registry.data.loader import RunCache
+from tests.support.tiny.handheld import (
+    BLUE,
+    RED,
+    ColourBackbone,
+    RedFinder,
+    prepare,
+    shot,
+    write_frames,
+)
 from zoo.cli import main
 from zoo.rendering.subject_windows import SubjectWindows
-
-
-class RedFinder:
-    """What a plugin's author writes: boxes and masks, and nothing else."""
-
-    calls = 0
-
-    def find(self, footage):
-        type(self).calls += 1
-        masks = [(frame == RED).all(axis=-1) for frame in footage]
-        boxes = np.array([cv2.boundingRect(mask.astype(np.uint8)) for mask in masks])
-        return Subjects(tracks=[SubjectTrack(start=0, boxes=boxes, masks=[*map(Mask, masks)])])
 
 
 @pytest.fixture
@@ -45,12 +46,6 @@ def clip(tmp_path):
 @pytest.fixture
 def no_download(monkeypatch):
     monkeypatch.setattr("components.detectors.features.Features._backbone", ColourBackbone())
-
-
-def prepare(clip, *options):
-    out = clip.with_name("set")
-    assert main(["prepare", "video", str(clip), "--out", str(out), "--workers", "0", *options]) == 0
-    return out
 
 
 def test_a_set_has_the_masks_of_its_images_and_the_camera(clip, finder):
@@ -120,6 +115,42 @@ def test_a_model_remembers_its_finder_and_learns_from_the_masks(clip, finder, tm
     for points, mask in zip(xy, shot(10)[1], strict=True):
         distances = np.linalg.norm(np.argwhere(mask)[:, None, ::-1] - points, axis=-1)
         assert distances.min(axis=0).max() < 4
+
+
+class Hues(torch.nn.Module):
+    out_channels = 3
+
+    def forward(self, images):
+        return (images - images.mean(dim=1, keepdim=True) - 0.1).relu()
+
+
+@pytest.mark.parametrize("colour", [RED, BLUE])
+def test_the_masks_decide_which_of_two_objects_is_the_foreground(colour, register, tmp_path):
+    finder = register("detectors", type("Finder", (RedFinder,), {"colour": colour}))["type"]
+    clip = write_frames(tmp_path / "clip", shot(4, bystander=True, pan=8)[0])
+    out = prepare(clip, "--finder", finder, "--set", "crop_scale=5")
+    frames = Frames(root=str(out), image_size=48, pair="same")
+    head = FeatureHead(encoder=Hues(), num_landmarks=2, features=3)
+    fit_to_images(head, frames, RunCache(tmp_path, "", 0, print))
+    image = frames.image(3)
+    foreground = head(torch.tensor(image).permute(2, 0, 1)[None] / 255).foreground[0, 0].numpy()
+    for shown in (RED, BLUE):
+        is_shown = np.abs(image.astype(int) - shown).max(axis=-1) < 30
+        assert (foreground[is_shown].mean() > 0.5) == (shown == colour)
+
+
+@pytest.mark.slow
+def test_a_package_names_the_plugin_of_its_finder_but_no_local_path(monkeypatch, tmp_path):
+    monkeypatch.setattr("zoo.models.metadata.find_plugin", lambda name: ("acme", "1.2"))
+    moving = {"type": "detectors/acme/red", "interval": 0.5}
+    finder = {"type": "detectors/auto", "moving": moving | {"weights": str(tmp_path / "w.pt")}}
+    cfg = registry.load_config("factorized_video", {"width": 4})
+    options = {"name": "red", "license": "mit", "cfg": cfg, "framing": {"finder": finder}}
+    with pytest.warns(UserWarning, match="is a path on this machine"):
+        package = zoo.save(build_model(cfg).eval(), tmp_path / "package", **options)
+    config = json.loads((package / "config.json").read_text())
+    assert config["preprocess"]["finder"] == {"type": "detectors/auto", "moving": moving}
+    assert [plugin["requires"] for plugin in config["plugins"]] == ["acme>=1.2"]
 
 
 def test_animate_follows_a_finder_and_asks_it_about_the_picture(clip, finder):
