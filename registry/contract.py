@@ -28,6 +28,7 @@ T = TypeVar("T")
 FROM_DATASET = "the dataset (data.train, data.test)"
 FROM_SECOND_VIEW = "transforms/second_view"
 FROM_PRIOR = "a pipeline given data.prior"
+FROM_FINDER = "a set of prepare video with --finder features or sam2 (data.train)"
 FROM_FORECAST = "pipelines/forecast"
 FROM_FEATURES = "pipelines/feature_reconstruction"
 FROM_STOCHASTIC_PREDICTOR = "a stochastic predictor, such as predictors/learned_prior"
@@ -263,6 +264,13 @@ class Batch:
             "by": "transforms/both_ways",
         },
     )
+    finder_mask: Tensor | None = tensor(
+        "B 1 H W",
+        "1 = the subject in ``target``, as a finder drew it; negative in an item that has no mask. "
+        "Unlike ``mask``, it is no label, so training keeps it.",
+        FROM_FINDER,
+    )
+    source_finder_mask: Tensor | None = tensor("B 1 H W", "the same for ``source``.", FROM_FINDER)
 
     def __post_init__(self) -> None:
         _check_shapes(self)

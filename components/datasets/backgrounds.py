@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import hashlib
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from components.data.motion.medians import median_image
+from components.data.store.training_masks import NO_MASK, has_training_masks
 from components.data.wrapped_frames import read_extra, read_rgb
+from components.datasets.frames import Frames
 from registry.errors import ConfigError
 from registry.protocols import ClipDataset, Encoder
 from registry.roles import DATASETS
@@ -25,7 +28,8 @@ PREVIEW_FILE, NUM_PREVIEWS = "backgrounds.png", 12
 class Backgrounds:
     """Each frame as target, another of its clip as source, and the scene without the subject.
 
-    The camera must stand still. Unlike ``scene=True`` of ``datasets/frames``, this also removes a
+    A prepared clip with masks has the backgrounds of ``scene=True`` in ``datasets/frames``. In any
+    other, the camera must stand still. Unlike that option, this also removes a
     subject that stays in one place, since it is found in pretrained features. A run stores the
     backgrounds in its folder, and shows some in ``backgrounds.png``. Until a run has called
     ``prepare``, as in ``check-data``, they are only the medians of the clips.
@@ -61,27 +65,54 @@ class Backgrounds:
         Shapes: target, source, scene, source_scene, backdrop (S, S, 3) uint8 RGB; size (2,)
             float32, width and height in original pixels; name "<clip>/<frame>".
         """
+        return self._read_item(index, rng)[0]
+
+    def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return `sample`, and a prepared set's masks as ``datasets/frames`` gives them."""
+        item, frames = self._read_item(index, rng)
+        if self._masked_clips:
+            missing = np.full(item["target"].shape[:2], NO_MASK, np.int8)
+            for key, frame in zip(("finder_mask", "source_finder_mask"), frames):
+                masked = self._masked_background(frame)
+                item[key] = missing if masked is None else masked[0]
+        return item
+
+    def _read_item(
+        self, index: int, rng: np.random.Generator
+    ) -> tuple[dict[str, Any], tuple[int, int]]:
+        """Return an item, and the numbers of its target and its source."""
         clip = int(self._ends.searchsorted(index, side="right"))
         name, frames = self.clips[clip]
         t = index - int(self._ends[clip]) + len(frames)
         limit = min(NEAR_GAP, self.max_gap) if rng.random() < NEAR_SHARE else self.max_gap
         source_t = np.clip(t + rng.choice((-1, 1)) * rng.integers(1, limit + 1), 0, len(frames) - 1)
-        scene = self._background(clip)
-        return {
+        item = {
             **read_extra(self.frame_dataset, frames[t], self.clips[-1][1].stop - 1),
             "target": read_rgb(self.frame_dataset, frames[t]),
             "source": read_rgb(self.frame_dataset, frames[source_t]),
-            "scene": scene,
-            "source_scene": scene,
-            "backdrop": self._background(int(rng.integers(len(self.clips)))),
+            "scene": self._background(clip, t),
+            "source_scene": self._background(clip, source_t),
+            "backdrop": self._background(int(rng.integers(len(self.clips))), t),
             "size": self.frame_dataset.size(frames[t]),
             "name": f"{name}/{t:06d}",
         }
+        return item, (frames[t], frames[source_t])
 
-    def _background(self, clip: int) -> Array:
+    @cached_property
+    def _masked_clips(self) -> list[dict[str, Any]]:
+        findings = self.frame_dataset.findings() if type(self.frame_dataset) is Frames else []
+        return list(filter(has_training_masks, findings))
+
+    def _masked_background(self, frame: int) -> tuple[Array, Array] | None:
+        frames = self.frame_dataset
+        return frames.masked_background(frame) if type(frames) is Frames else None
+
+    def _background(self, clip: int, t: int) -> Array:
+        frames = self.clips[clip][1]
+        if masked := self._masked_background(frames[t % len(frames)]):
+            return masked[1]
         if self._backgrounds is not None:
             return np.asarray(self._backgrounds[clip])
-        frames = self.clips[clip][1]
         images = [read_rgb(self.frame_dataset, i) for i in frames[:: max(len(frames) // 5, 1)]]
         return median_image(np.stack(images))
 
@@ -90,9 +121,10 @@ class Backgrounds:
         # lazy: these import torch
         from components.data.landmark_cache import load_states, save_states
         from components.steps.clean_backgrounds import estimate_backgrounds
-        from components.visualization.images import write_png
-        from registry.data.loader import evenly_spaced
 
+        if len(self._masked_clips) == len(self.clips):
+            self._show(cache)
+            return
         firsts = np.stack([read_rgb(self.frame_dataset, frames[0]) for _, frames in self.clips])
         key = hashlib.sha256(f"{cache.source} {self._ends}".encode() + firsts.tobytes()).hexdigest()
         file = cache.folder / "backgrounds.safetensors"
@@ -107,8 +139,18 @@ class Backgrounds:
                     f"data.train: {error}. Use clips with some background around the subject."
                 ) from error
             save_states(file, self._backgrounds, key)
-            shown = evenly_spaced(len(self.clips), NUM_PREVIEWS)
-            middles = [self.clips[i][1][len(self.clips[i][1]) // 2] for i in shown]
-            rows = [read_rgb(self.frame_dataset, i) for i in middles], self._backgrounds[shown]
-            write_png(cache.folder / PREVIEW_FILE, np.vstack([np.hstack(list(r)) for r in rows]))
-            cache.say(f"check that {cache.folder / PREVIEW_FILE} shows nobody in its lower row", 1)
+            self._show(cache)
+
+    def _show(self, cache: RunCache) -> None:
+        """Write the middle frames of some clips above their backgrounds."""
+        from components.visualization.images import write_png
+        from registry.data.loader import evenly_spaced
+
+        columns = []
+        for clip in evenly_spaced(len(self.clips), NUM_PREVIEWS):
+            frames = self.clips[clip][1]
+            t = len(frames) // 2
+            image = read_rgb(self.frame_dataset, frames[t])
+            columns.append(np.vstack((image, self._background(clip, t))))
+        write_png(cache.folder / PREVIEW_FILE, np.hstack(columns))
+        cache.say(f"check that {cache.folder / PREVIEW_FILE} shows nobody in its lower row", 1)

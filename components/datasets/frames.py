@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections import OrderedDict
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Literal
 
@@ -13,7 +13,9 @@ import numpy as np
 from components.data.media.resize import Crop
 from components.data.motion.background import Background, estimate_clip_background, lru_get
 from components.data.sources.file_frames import FileFrames
+from components.data.store.masked_backgrounds import MaskedBackgrounds
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
+from components.data.store.training_masks import TrainingMasks
 from registry.framing import Framing
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
@@ -66,8 +68,9 @@ class Frames:
         edges: limbs, by keypoint name or position; if empty, those of the COCO file.
         flip_pairs: (left, right) keypoints, by name or position.
         cache_mb: memory for resized frames; if they do not fit, they are decoded at every access.
-        scene: also return the background of each frame, the median of its clip; the camera must
-            be static, but the crop may follow the foreground.
+        scene: also return the background of each frame. It follows the camera if the set has masks
+            from a finder other than ``motion``. Otherwise it is the median of the clip: the camera
+            must then be static, but the crop may follow the subject.
 
     Attributes:
         random_target: the target depends on the generator, not only on the index.
@@ -291,6 +294,11 @@ class Frames:
             return []
         return [self._clips.finding(clip) for clip in range(len(self._ends))]
 
+    def has_moving_crop(self, clip: int) -> bool:
+        """Return whether the frames of a clip show different parts of their recording."""
+        store = self._clips
+        return isinstance(store, FrameStore) and bool(np.ptp(store.windows(clip), axis=0).any())
+
     def size(self, index: int) -> Array:
         """Return width and height (2,) float32, of a frame's region in original pixels."""
         return self._clips.size(*self._locate_frame(index))
@@ -310,6 +318,30 @@ class Frames:
             float32, NaN where missing, and visible (J,) float32, 1 where a point is annotated,
             occluded or not, and inside the image.
         """
+        return self._read_pair(*self._draw_pair(index, rng))
+
+    def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return `sample`, and the masks of a prepared set if it has any to learn from.
+
+        Shapes: finder_mask, source_finder_mask (H, W) int8, 1 on the subject; -1 without a mask.
+        """
+        if self._training_masks is None:
+            return self.sample(index, rng)
+        clip, t, source_t = self._draw_pair(index, rng)
+        return self._read_pair(clip, t, source_t) | {
+            "finder_mask": self._training_masks.read(clip, t),
+            "source_finder_mask": self._training_masks.read(clip, source_t),
+        }
+
+    @cached_property
+    def _training_masks(self) -> TrainingMasks | None:
+        if not isinstance(self._clips, FrameStore) or self.crop_scale is None:
+            return None
+        masks = TrainingMasks(self._clips)
+        return masks if masks.clips else None
+
+    def _draw_pair(self, index: int, rng: np.random.Generator) -> tuple[int, int, int]:
+        """Return an item's clip, and the positions of its target and its source in that."""
         if self.pair == "random":
             clip = int(rng.choice(self._identity_groups[index])) if self._identity_groups else index
             source_t, t = np.sort(rng.integers(self._clips.lengths[clip], size=2)).tolist()
@@ -320,15 +352,15 @@ class Frames:
                 source_t = self._sample_source(
                     t, int(self._used_starts[clip]), int(self._used_stops[clip]), rng
                 )
+        return clip, t, source_t
+
+    def _read_pair(self, clip: int, t: int, source_t: int) -> dict[str, Any]:
         target = self._clips.image(clip, t)
         source = target.copy() if source_t == t else self._clips.image(clip, source_t)
         backgrounds = {}
         if self._backgrounds is not None:
-            background, windows = lru_get(
-                self._backgrounds, clip, self._estimate_background, MAX_CACHED_BACKGROUNDS
-            )
-            backgrounds["scene"] = background.behind(target, windows[t])
-            backgrounds["source_scene"] = background.behind(source, windows[source_t])
+            backgrounds["scene"] = self._read_background(clip, t, target)
+            backgrounds["source_scene"] = self._read_background(clip, source_t, source)
         sample = {
             "target": target,
             "source": source,
@@ -341,6 +373,30 @@ class Frames:
             inside = (np.abs(xy) <= 1).all(-1)
             sample |= {"keypoints": xy, "visible": (annotated & inside).astype(np.float32)}
         return sample
+
+    def masked_background(self, index: int) -> tuple[Array, Array] | None:
+        """Return a frame's mask as in `sample_with_masks`, and its background (H, W, 3) uint8.
+
+        It is None unless its clip has masks to learn from.
+        """
+        clip, t = self._locate_frame(index)
+        if self._training_masks is None or clip not in self._training_masks.clips:
+            return None
+        return self._training_masks.read(clip, t), self._masked_backgrounds.read(clip, t)
+
+    @cached_property
+    def _masked_backgrounds(self) -> MaskedBackgrounds:
+        assert self._training_masks is not None
+        return MaskedBackgrounds(self._training_masks)
+
+    def _read_background(self, clip: int, t: int, image: Array) -> Array:
+        if self._training_masks is not None and clip in self._training_masks.clips:
+            return self._masked_backgrounds.read(clip, t)
+        assert self._backgrounds is not None
+        background, windows = lru_get(
+            self._backgrounds, clip, self._estimate_background, MAX_CACHED_BACKGROUNDS
+        )
+        return background.behind(image, windows[t])
 
     def _estimate_background(self, clip: int) -> tuple[Background, Array]:
         if isinstance(self._clips, FrameStore):

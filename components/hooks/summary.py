@@ -12,6 +12,7 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
+from components.steps.moving_camera import describe_subtraction
 from components.steps.rendering import as_renders
 from components.steps.schedule_notes import describe_early_end, describe_scheduler_end
 from components.steps.verdict import judge_landmarks
@@ -52,6 +53,8 @@ class Summary(Hook):  # type: ignore[misc]
                 runner.job.progress.log(line)
             for line in summarize_setup(runner.job, runner.iter):
                 write_line(line)
+            if warning := describe_subtraction(runner.job.module, runner.job.datasets):
+                runner.job.progress.say(warning)
             if (image := draw_training_images(runner.job)) is not None:
                 write_png(runner.job.work_dir / "training.png", image)
 

@@ -7,8 +7,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32, plane
-from components.ops.image.foreground_mask import foreground_mask
 from components.ops.image.isotropic import aspect_ratio, to_isotropic
+from components.steps.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -43,7 +43,7 @@ class Covering(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
-        foreground = foreground_mask(need(batch, "target"), need(batch, "scene"))
+        foreground = find_foreground(batch)
         foreground = at_least_float32(F.avg_pool2d(foreground, 2))
         pixels = plane(foreground.shape[-2], foreground.shape[-1], like=xy).flatten(0, 1)
         offsets = to_isotropic(pixels[:, None] - xy[:, None], aspect_ratio(foreground))

@@ -6,6 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
+from components.steps.foreground import keep_on_subject
 from registry.contract import Batch, Outputs, need
 from registry.ports import Port
 from registry.roles import LOSSES
@@ -17,8 +18,8 @@ class FrameDifference(nn.Module):
 
     The pose image y must be blank where source and target agree. Reconstruction teaches the encoder
     where the subject is only after the decoder has learned to draw it; this loss does so from the
-    first step. It needs a fixed camera: a pair contributes 0 if more than half of its pixels
-    differ, or none.
+    first step. It needs a fixed camera or a finder's masks, outside which all counts as still. A
+    pair contributes 0 if more than half of its pixels differ, or none.
 
     Args:
         weight: loss weight.
@@ -34,6 +35,7 @@ class FrameDifference(nn.Module):
     """
 
     reads = (Port("pose_image", blank=-1), "batch.source", "batch.target")
+    subtracts_background = True
 
     def __init__(
         self, *, weight: float = 1.0, moving_weight: float = 0.1, threshold: float = 0.05
@@ -44,7 +46,7 @@ class FrameDifference(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         y = at_least_float32(need(outputs, "pose_image", "encoders/image_to_skeleton"))
         difference = (need(batch, "target") - need(batch, "source")).abs()
-        moving = difference.amax(dim=1, keepdim=True) >= self.threshold
+        moving = keep_on_subject(difference.amax(dim=1, keepdim=True), batch) >= self.threshold
         error = torch.where(moving, self.moving_weight * (y - 1).square(), (y + 1).square())
         fraction = moving.float().mean(dim=(1, 2, 3), keepdim=True)
         return self.weight * (error * ((fraction > 0) & (fraction <= 0.5))).mean()

@@ -6,7 +6,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
-from components.ops.image.foreground_mask import foreground_mask
+from components.steps.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -15,7 +15,8 @@ from registry.roles import LOSSES
 class Layers(nn.Module):
     """Compare each layer with a pseudo-label derived from the clip's background.
 
-    Pixels that differ from the clip's background are foreground. On them, the target of the mask is
+    The foreground is the finder's mask, or else the pixels that differ from the clip's background.
+    On it, the target of the mask is
     1 and that of the foreground layer is the image; elsewhere the target of the mask is 0. The
     background layer is decoded from the source, so its target is the source's background: with a
     moving camera, the view of the other image is unknown to it. If the compositor has no mask, the
@@ -53,11 +54,11 @@ class Layers(nn.Module):
         layers = need(outputs, "layers", "a pipeline with a compositor")
         target = need(batch, "target")
         # a pseudo-label: no gradient flows through it
-        foreground = foreground_mask(target, need(batch, "scene")).detach()
+        foreground = find_foreground(batch).detach()
         foreground = at_least_float32(foreground)
         weight = 1 + (self.pos_weight - 1) * foreground
         scene = need(batch, "source_scene")
-        background_weight = 1 + 9 * foreground_mask(need(batch, "source"), scene)
+        background_weight = 1 + 9 * find_foreground(batch, "source")
         if layers.mask is None:
             errors = [_weighted_l1(need(outputs, "render"), target, 1 - foreground)]
             errors.append(_weighted_l1(need(outputs, "render"), target, foreground))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.ops.image.foreground_mask import foreground_mask
+from components.steps.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -14,7 +14,8 @@ from registry.roles import LOSSES
 class MotionMask(nn.Module):
     """weight * cross-entropy of the landmarks' total motion weight with the foreground mask.
 
-    Pixels that differ from the clip's background are foreground. Without this loss, a short run
+    The foreground is the finder's mask, or else the pixels that differ from the clip's background.
+    Without this loss, a short run
     often converges to zero motion, since a wrong motion costs more than none.
 
     Args:
@@ -33,7 +34,7 @@ class MotionMask(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         weights = need(need(outputs, "motion"), "weights", "motions/dense_motion")
-        foreground = foreground_mask(need(batch, "driving"), need(batch, "scene")).detach()
+        foreground = find_foreground(batch, "driving").detach()
         foreground = F.interpolate(foreground, weights.shape[-2:], mode="area")
         landmark_weight = 1 - weights[:, :1].clamp(1e-6, 1 - 1e-6)
         return self.weight * F.binary_cross_entropy(landmark_weight, foreground)

@@ -8,7 +8,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
-from components.ops.image.foreground_mask import dilate, foreground_mask
+from components.ops.image.foreground_mask import dilate
+from components.steps.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -36,7 +37,7 @@ class OnMoving(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
-        foreground = foreground_mask(need(batch, "target"), need(batch, "scene"))
+        foreground = find_foreground(batch)
         foreground = F.interpolate(foreground, prob.shape[-2:], mode="area")
         mean_side = math.sqrt(prob.shape[-2] * prob.shape[-1])
         radius_px = round(self.radius * mean_side)

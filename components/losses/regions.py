@@ -39,6 +39,7 @@ class Regions(nn.Module):
         layout: first weight of the cross-entropy between regions and cells.
         layout_steps: steps over which it fades.
         weight: loss weight.
+        spill: how much a pixel of the drawn mask counts beside the subject; a missed one counts 1.
 
     Shapes:
         outputs.landmarks and source_landmarks, a batch of ``transforms/cut_and_paste`` -> scalar
@@ -48,6 +49,7 @@ class Regions(nn.Module):
     """
 
     _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
+    _spill = SPILL_WEIGHT
     reads = ("landmarks.cov", "source_landmarks", "batch.extra.cutouts")
 
     def __init__(
@@ -60,9 +62,11 @@ class Regions(nn.Module):
         layout: float = 0.02,
         layout_steps: int = 600,
         weight: float = 1.0,
+        spill: float = SPILL_WEIGHT,
     ) -> None:
         super().__init__()
         self._weight = weight
+        self._spill = spill
         self.columns, self.segmentation, self.cover = columns, segmentation, cover
         self.compactness, self.layout, self.fading = compactness, layout, Warmup(layout_steps)
 
@@ -101,7 +105,7 @@ class Regions(nn.Module):
             return self._weight * total
         target = Cutout.from_channels(cutouts[:, 1])
         error = target.mask - at_least_float32(need(outputs.layers, "mask"))
-        total = total + self.cover * torch.maximum(error, -SPILL_WEIGHT * error).mean()
+        total = total + self.cover * torch.maximum(error, -self._spill * error).mean()
         return self._weight * total
 
     def example(self, make: Example) -> tuple[Any, ...]:

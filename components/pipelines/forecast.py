@@ -15,9 +15,9 @@ from components.base_pipeline import BasePipeline
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
 from components.ops.image.rescale import enlarge
-from components.ops.image.revealed import reveal_background
 from components.ops.landmark_states import constant_velocity, from_states, to_states
 from components.ops.regions import find_silhouette
+from components.steps.context_background import context_background
 from components.steps.parameter_groups import with_other_parameters
 from components.steps.rendering import RenderingMixin, as_renders, find_poses
 from registry.composition.wiring import Wiring
@@ -232,7 +232,9 @@ class Forecast(RenderingMixin, BasePipeline):
             if background is None:
                 poses = (find_poses(self.image_pipeline, images) for images in frames.unbind(dim=1))
                 masks = [find_silhouette(pose.extra) for pose in poses]
-                background = reveal_background(frames, torch.stack(masks, dim=1), layers.background)
+                background = context_background(
+                    frames, torch.stack(masks, dim=1), layers.background
+                )
             yield torch.lerp(background, layers.foreground, layers.mask).clamp(0, 1)
 
     def _find_unpredicted_shapes(self, images: Tensor) -> dict[str, Any]:

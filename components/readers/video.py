@@ -427,7 +427,8 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
     finding = {
         "finder": subjects.finder,
         "camera_moves": search.camera.moves,
-        "rough_masks": subjects.has_rough_masks,
+        "photographs": search.camera.takes_photographs,
+        "rough_masks": subjects.has_rough_masks or not (track and any(track.masks)),
         "doubt": subjects.doubt,
     }
     return {

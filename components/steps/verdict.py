@@ -8,25 +8,22 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
-from components.data.motion.foreground import downscale
 from components.data.subjects.find import POINTING_HINT
 from components.ops.pixel_coordinates import to_pixel
 from components.steps.fit_encoder import is_frames, iter_masked_images
+from components.steps.moving_camera import PREPARE_HINT, camera_moves
 from components.steps.still_landmarks import describe_stillness, predict_some
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.framing import unwrap_dataset
 from registry.type_aliases import Array
 
 NUM_MASKED_IMAGES = 24
-NUM_CAMERA_FRAMES = 7
 MASK_TOLERANCE = 0.03  # of the image's side, by which a landmark may lie beside a mask
 COVER_RADIUS = 0.25  # of the root of the subject's area
 MIN_ON_SUBJECT = 0.7
 MIN_ON_MOVING = 0.25  # a part that rests is missing from masks by motion
 MIN_SEPARATION = 0.04  # 2 % of the image; two landmarks that stay closer are one
 MIN_DISTINCT_SHARE = 0.5
-PREPARE_HINT = "Run `keypoint-zoo prepare video` on the recording, which draws the subject's masks."
 
 
 def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[str]:
@@ -62,7 +59,7 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[st
                 f"warning: many landmarks do not lie on {what}. Look at the outlines in the set's "
                 "folder `sheets`. Of the configs, discovery_frames keeps to the subject best."
             )
-    if (shares is None or is_rough) and _camera_moves(frames):
+    if (shares is None or is_rough) and camera_moves(frames):
         warnings.append(
             "warning: the camera moves, and the data have no masks that allow for that. The "
             f"landmarks may well lie on the background. {PREPARE_HINT}"
@@ -115,18 +112,6 @@ def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | Non
         pairs = zip(landmarks, masks[:, 0].cpu().numpy() >= 0.5)
         shares += [compare_with_mask(xy, mask) for xy, mask in pairs if mask.any()]
     return tuple(np.mean(shares, axis=0).tolist()) if shares else None
-
-
-def _camera_moves(frames: Any) -> bool:
-    """Return what the finder has said of the camera, or else measure that in the longest clip."""
-    if not is_frames(frames):
-        return False
-    if any(findings := frames.findings()) or frames.crop_scale:  # crops move in any case
-        return any(finding.get("camera_moves") for finding in findings)
-    clip = max((indices for _, indices in frames.clip_ranges()), key=len)
-    chosen = (clip[i] for i in evenly_spaced(len(clip), NUM_CAMERA_FRAMES))
-    images = np.stack([downscale(frames.image(index)) for index in chosen])
-    return camera_motion(images) > MAX_STATIC_SHIFT
 
 
 def _has_rough_masks(frames: Any) -> bool:

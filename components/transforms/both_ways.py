@@ -15,7 +15,8 @@ class BothWays:
     """Append the batch with source and driving image exchanged.
 
     With ``symmetric_pairs`` the pipeline then encodes every image once and uses it twice. Only
-    images, scenes and ``extra`` are kept; both directions have the same ``extra``.
+    images, scenes, a finder's masks and ``extra`` are kept; both directions have the same
+    ``extra``.
 
     Shapes:
         Batch of B, seeds (B,) -> Batch of 2 B
@@ -27,10 +28,6 @@ class BothWays:
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         driving, source = need(batch, "driving"), need(batch, "source")
         both = torch.cat((driving, source))
-        scene = source_scene = None
-        if batch.scene is not None and batch.source_scene is not None:
-            scene = torch.cat((batch.scene, batch.source_scene))
-            source_scene = torch.cat((batch.source_scene, batch.scene))
         target = both if batch.target is driving else torch.cat((need(batch, "target"), source))
         exchanged = torch.cat((source, driving))
         return Batch(
@@ -38,7 +35,13 @@ class BothWays:
             source=exchanged,
             driving=both,
             target=target,
-            scene=scene,
-            source_scene=source_scene,
+            scene=_join(batch.scene, batch.source_scene),
+            source_scene=_join(batch.source_scene, batch.scene),
+            finder_mask=_join(batch.finder_mask, batch.source_finder_mask),
+            source_finder_mask=_join(batch.source_finder_mask, batch.finder_mask),
             extra=repeat_items(batch.extra),
         )
+
+
+def _join(first: Tensor | None, second: Tensor | None) -> Tensor | None:
+    return None if first is None or second is None else torch.cat((first, second))

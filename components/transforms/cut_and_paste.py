@@ -15,10 +15,12 @@ from components.ops.per_item_random import ItemRandom
 from components.ops.pixel_coordinates import from_pixel
 from components.ops.regions import Cutout, silhouette_coordinates
 from components.ops.warp import warp
+from components.steps.foreground import prefer_finder
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
 MAX_SHIFT = (0.5, 0.15)  # sideways and upwards, in an image that is 2 wide
+MAX_CROP_SHIFT = (0.15, 0.15)
 STRETCH = 0.15  # largest logarithm of the change of the aspect ratio
 LEAVE = (0.3, 0.1)  # probability that a pasted source, and a pasted target, is cut by a side
 MAX_BRIGHTNESS = 0.88  # the mean of an image
@@ -27,8 +29,9 @@ MIN_BORDER_PIXELS = 3  # of a subject that the left or right side of its frame c
 
 @TRANSFORMS.register_module("transforms/cut_and_paste")
 class CutAndPaste:
-    """Find the subject by background subtraction, and move both frames by the same random map.
+    """Cut out the subject, and move both frames by the same random map.
 
+    The subject is the finder's mask, or else what differs from the scene.
     A pasted subject also gets other colours and the background of another clip, and may be pushed
     half out of the image. Thus a few individuals in a few scenes stand for many.
 
@@ -38,14 +41,18 @@ class CutAndPaste:
         flip: mirror half of the pairs.
         shadow: probability that the subject casts a long shadow, as under a low sun.
         tint: largest relative change of each colour channel, in a third of the pasted layers.
+        cropped: the frames are crops that follow their subject. It then stays near the middle, and
+            the target shows it before the source's background, as it does with a finder's masks.
 
     Shapes:
-        Batch of ``datasets/backgrounds``, seeds (B,) -> Batch with ``extra.cutouts``
+        Batch with scenes, seeds (B,) -> Batch with ``extra.cutouts``
         (B, 2, 5, H, W): a ``components.ops.regions.Cutout`` of the source and of the target
     Source: none
     """
 
     fills = ("cutouts",)
+    subtracts_background = True
+    _cropped = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -55,17 +62,21 @@ class CutAndPaste:
         flip: bool = True,
         shadow: float = 0.0,
         tint: float = 0.25,
+        cropped: bool = False,
     ) -> None:
         self.paste, self.scale, self.flip, self.tint = paste, scale, flip, tint
         self.shadow = shadow
+        self._cropped = cropped
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        provider = "datasets/backgrounds (data.train)"
+        provider = "datasets/backgrounds, or datasets/frames with scene=True (data.train)"
         images = torch.cat((need(batch, "source"), need(batch, "target"))).contiguous()
         scenes = torch.cat([need(batch, name, provider) for name in ("source_scene", "scene")])
         random = ItemRandom(seeds, 41, images.device)
         is_pasted = _twice(random.uniform(0, 1) < self.paste)
-        mask = subject_mask(images, scenes.contiguous())
+        source_mask, target_mask = subject_mask(images, scenes.contiguous()).chunk(2)
+        source_mask = prefer_finder(batch.source_finder_mask, source_mask)
+        mask = torch.cat((source_mask, prefer_finder(batch.finder_mask, target_mask)))
         is_whole = mask[..., :1].sum(dim=(1, 2, 3)) + mask[..., -1:].sum(dim=(1, 2, 3))
         is_whole = is_whole < MIN_BORDER_PIXELS
         grid, is_mirrored = self._draw_grid(random, mask, is_whole, is_pasted)
@@ -85,7 +96,13 @@ class CutAndPaste:
         # no brighter than a camera would allow
         limit = MAX_BRIGHTNESS / (images.chunk(2)[0].mean(dim=(1, 2, 3), keepdim=True) + 1e-3)
         gain = torch.minimum(log_gain.exp(), limit)
-        source, target = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
+        source, driving = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
+        target = driving
+        if self._cropped or batch.finder_mask is not None:
+            # The background has moved, and a render can only have that of the source.
+            scene = warp(scenes.chunk(2)[0], grid.chunk(2)[0], padding="border")
+            is_kept = torch.maximum(mask + shadow, is_pasted[:, None, None, None]).chunk(2)[1]
+            target = torch.lerp((scene * gain + offset).clamp(0, 1), driving, is_kept)
         cutout = Cutout(
             mask=mask,
             whole_mask=mask * is_whole[:, None, None, None],
@@ -96,8 +113,8 @@ class CutAndPaste:
         extra = {**batch.extra, "cutouts": torch.stack(cutouts.chunk(2), dim=1)}
         batch = _move_labels(batch, grid.chunk(2)[1])
         return replace(
-            batch, source=source, driving=target, target=target, scene=None, source_scene=None,
-            extra=extra,
+            batch, source=source, driving=driving, target=target, scene=None, source_scene=None,
+            finder_mask=None, source_finder_mask=None, extra=extra,
         )  # fmt: skip
 
     def _draw_grid(
@@ -109,7 +126,8 @@ class CutAndPaste:
         height = _twice(random.uniform(-0.8 * self.scale, 1.2 * self.scale).exp())
         width = height * _twice(random.uniform(-STRETCH, STRETCH).exp())
         direction = _twice(torch.where(random.uniform(0, 1) < 0.5 * self.flip, -1.0, 1.0))
-        left, top = (_twice(random.uniform(-limit, limit)) for limit in MAX_SHIFT)
+        limits = MAX_CROP_SHIFT if self._cropped else MAX_SHIFT
+        left, top = (_twice(random.uniform(-limit, limit)) for limit in limits)
 
         # a subject that its frame has cut must stay at the border, or the cut would show
         side = _twice((centre * ~is_whole).unflatten(0, (2, -1)).sum(dim=0).sign())
@@ -119,7 +137,8 @@ class CutAndPaste:
         place = torch.cat(
             [random.uniform(-1, 1).sign() * random.uniform(0.85, 1.15) for _ in LEAVE]
         )
-        left = torch.where(leaves & is_pasted & is_whole, centre - width * place, left)
+        if not self._cropped:
+            left = torch.where(leaves & is_pasted & is_whole, centre - width * place, left)
         return _grid(x, y, direction * width, height, left, top), direction[:, None, None, None] < 0
 
     def _cast_shadow(self, random: ItemRandom, mask: Tensor, grid: Tensor) -> Tensor:

@@ -10,6 +10,7 @@ from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
 from components.ops.image.quality import gaussian_blur, ssim_terms
+from components.steps.foreground import keep_on_subject
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
@@ -19,7 +20,8 @@ class DifferenceTarget:
     """Set the target to the difference of driving and source: a still background is black.
 
     Source and driving must be two frames of a clip. Put it after transforms that warp images, and
-    before those that change the colours of one of them.
+    before those that change the colours of one of them. With a finder's masks, the background is
+    black even if the camera moves.
 
     Shapes:
         Batch, seeds (B,) -> Batch with target (B, 3, H, W), three equal channels
@@ -30,11 +32,13 @@ class DifferenceTarget:
     """
 
     fills = ("target",)
+    subtracts_background = True
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         driving = need(batch, "driving", "the training dataset (data.train)")
         source = need(batch, "source", "the training dataset (data.train)")
-        return replace(batch, target=difference(source, driving).expand(-1, 3, -1, -1))
+        moving = keep_on_subject(difference(source, driving), batch)
+        return replace(batch, target=moving.expand(-1, 3, -1, -1))
 
 
 def difference(first: Tensor, second: Tensor) -> Tensor:

@@ -51,8 +51,9 @@ class FlipPair:
         unswappable = [name for name in DRIVING_ONLY_FIELDS if getattr(batch, name) is not None]
         if target is not driving:
             unswappable.append("target")
-        if batch.source_scene is None and batch.scene is not None:
-            unswappable.append("scene")
+        for name in ("scene", "finder_mask"):
+            if getattr(batch, f"source_{name}") is None and getattr(batch, name) is not None:
+                unswappable.append(name)
         if self.time and unswappable:
             raise ValueError(
                 f"transforms/flip_pair: {' and '.join(unswappable)} of the driving image would be "
@@ -76,12 +77,8 @@ class FlipPair:
 
         new_source = torch.where(swap, driving, source) if self.time else source
         new_driving = torch.where(swap, source, driving) if self.time else driving
-        source_scene, scene = batch.source_scene, batch.scene
-        if source_scene is not None and scene is not None:
-            source_scene, scene = (
-                torch.where(swap, scene, source_scene),
-                torch.where(swap, source_scene, scene),
-            )
+        source_scene, scene = _exchange(swap, batch.source_scene, batch.scene)
+        source_mask, mask = _exchange(swap, batch.source_finder_mask, batch.finder_mask)
         flipped_driving = maybe_mirror(new_driving)
         mirror_factor = mirror[:, 0].to(driving.dtype)
         sign = 1 - 2 * mirror_factor * constant((1, 0), mirror_factor)  # of x, y
@@ -100,6 +97,8 @@ class FlipPair:
             target=flipped_driving if target is driving else maybe_mirror(target),
             source_scene=maybe_mirror(source_scene),
             scene=maybe_mirror(scene),
+            source_finder_mask=maybe_mirror(source_mask),
+            finder_mask=maybe_mirror(mask),
             warped=None,
             warp=None,
             mask=maybe_mirror(batch.mask),
@@ -108,3 +107,11 @@ class FlipPair:
             visible=visible,
             flow=None if flow is None else flow * sign.transpose(1, 2)[..., None],
         )
+
+
+def _exchange(
+    swap: Tensor, first: Tensor | None, second: Tensor | None
+) -> tuple[Tensor | None, Tensor | None]:
+    if first is None or second is None:
+        return first, second
+    return torch.where(swap, second, first), torch.where(swap, first, second)

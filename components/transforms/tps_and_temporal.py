@@ -43,4 +43,8 @@ class TpsAndTemporal:
         grid = spline.grid(*image.shape[-2:])
         doubled: Batch = repeat_items(batch)
         sources = torch.cat((warp(image, grid, padding="border"), source))
-        return replace(doubled, source=sources, flow=None)
+        masks = None
+        if batch.finder_mask is not None and batch.source_finder_mask is not None:
+            warped_mask = warp(batch.finder_mask, grid, padding="border")
+            masks = torch.cat((warped_mask, batch.source_finder_mask))
+        return replace(doubled, source=sources, source_finder_mask=masks, flow=None)

@@ -65,9 +65,14 @@ class TpsPair:
         scene = batch.source_scene
         if scene is not None and not self.chained:
             scene = warp(scene, spline.grid(*image.shape[-2:]), padding="border")
+        mask = batch.finder_mask if self.chained else batch.source_finder_mask
+        if mask is not None:
+            mask = warp(mask, spline.grid(*image.shape[-2:]), padding="border")
         if flow is not None:
             flow = None if self.chained else _warp_flow(flow, driving_spline, spline)
-        return replace(batch, source=warped_source, source_scene=scene, flow=flow)
+        return replace(
+            batch, source=warped_source, source_scene=scene, source_finder_mask=mask, flow=flow
+        )
 
 
 def _warp_flow(flow: Tensor, driving: ImageSpline | None, source: ImageSpline) -> Tensor:
@@ -81,7 +86,7 @@ def _warp_flow(flow: Tensor, driving: ImageSpline | None, source: ImageSpline) -
 
 
 def warp_driving(batch: Batch, spline: ImageSpline) -> Batch:
-    """Warp driving, target, scene, mask, weight and keypoints of a batch by one spline per item.
+    """Warp driving, target, scene, masks, weight and keypoints of a batch by one spline per item.
 
     Flow and a second view, which no longer match the driving image, are dropped.
     """
@@ -95,6 +100,8 @@ def warp_driving(batch: Batch, spline: ImageSpline) -> Batch:
         )
     if batch.scene is not None:
         updates["scene"] = warp(batch.scene, grid, padding="border")
+    if batch.finder_mask is not None:
+        updates["finder_mask"] = warp(batch.finder_mask, grid, padding="border")
     if batch.mask is not None:
         updates["mask"] = warp(batch.mask, grid)
     if batch.weight is not None:

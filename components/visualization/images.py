@@ -22,10 +22,11 @@ BORDER_COLOURS = ((90, 90, 90), (220, 40, 40))  # of frames that are given, and 
 
 
 def to_uint8(image: Tensor) -> np.ndarray:
-    """Turn one image (3 or 1, H, W) in [0, 1] into (H, W, 3) uint8 RGB, clipped."""
+    """Turn one image (3 or 1, H, W) in [0, 1] into (H, W, 3) uint8 RGB, clipped; RGBA stays."""
     array = image.detach().float().clamp(0, 1).permute(1, 2, 0).cpu().numpy()
+    channels = 4 if len(image) == 4 else 3
     return np.ascontiguousarray(
-        np.round(np.broadcast_to(array, (*array.shape[:2], 3)) * 255), np.uint8
+        np.round(np.broadcast_to(array, (*array.shape[:2], channels)) * 255), np.uint8
     )
 
 

@@ -27,6 +27,7 @@ from registry.build import build
 from registry.config.sections import Data
 from registry.contract import Batch
 from registry.data.deferred_images import DeferredImages, identify_rows
+from registry.data.finder_masks import FINDER_MASK_KEYS, apply_transform, sample_with_masks
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
 
@@ -112,7 +113,7 @@ class SeededDataset(Dataset[dict[str, Any]]):
             if self.views is not None:
                 view_rng = np.random.default_rng((3, item_index, epoch % self.views))
                 item["seed"] = int(view_rng.integers(2**62))
-            pair = self.images.sample(item_index, view_rng)
+            pair = sample_with_masks(self.images, item_index, view_rng)
             item |= {key: value for key, value in pair.items() if key not in self.dropped_keys}
         if self.prior is not None:
             item["poses"] = self._sample_pose(rng)
@@ -209,7 +210,7 @@ def to_batch(
     """Move a collated batch to the device and make a :class:`Batch` of it.
 
     Args:
-        arrays: from :func:`collate`: images (B, H, W, 3) and frames (B, T, H, W, 3) uint8, mask
+        arrays: from :func:`collate`: images (B, H, W, 3) and frames (B, T, H, W, 3) uint8, masks
             (B, H, W), flow (B, h, w, 2), points (B, J, 2), states (B, T, K, S); anything else goes
             into ``extra``.
         device: where the batch goes.
@@ -229,7 +230,7 @@ def to_batch(
             value = _to_images(value, dtype, defers)
         elif key == "flow":
             value = value.movedim(-1, -3).to(dtype)
-        elif key == "mask":
+        elif key == "mask" or key in FINDER_MASK_KEYS:
             value = value[:, None].to(dtype)
         elif isinstance(value, Tensor) and value.is_floating_point():
             value = value.to(dtype)
@@ -242,7 +243,7 @@ def to_batch(
     extra = {key: values.pop(key) for key in list(values) if key not in batch_fields}
     batch = Batch(**values, extra=extra)
     for transform in transforms:
-        batch = transform(batch, seeds)
+        batch = apply_transform(transform, batch, seeds)
         if seeds is not None and transform.copies > 1:  # each copy gets a seed of its own
             seeds = torch.cat([seeds + copy for copy in range(transform.copies)])
     return batch

@@ -121,6 +121,9 @@ class Reader(Protocol):
 class Transform(Protocol):
     """Augments a batch on its device, with a separate random seed for each item.
 
+    One that changes images passes a finder's masks on only if it sets ``keeps_finder_masks``, which
+    says that it moves no pixels, or that it moves these masks too.
+
     Attributes:
         copies: factor by which the batch grows.
         fills: fields of Batch, or keys of its ``extra``, that it adds.

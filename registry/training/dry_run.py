@@ -21,6 +21,7 @@ from registry.config.runner_keys import runner_settings
 from registry.config.sections import Train, parse_section
 from registry.contract import Landmarks, MissingFieldError, need
 from registry.data.feature_cache import use_feature_cache
+from registry.data.finder_masks import FINDER_MASK_KEYS
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, as_run_error, format_error
@@ -150,6 +151,7 @@ class _Trial:
         self.components |= {f"data.transforms.{i}": t for i, t in enumerate(module.transforms)}
         self.components |= {name: part for name, part in module.named_modules() if name}
         fields = training_fields(self.datasets("train"), module.transforms, self.datasets("prior"))
+        fields |= self.items[0].keys() & FINDER_MASK_KEYS
         self.lacks_preparation = has_own_preparation(module.pipeline, self.datasets("train"))
         if self.lacks_preparation:  # it may add to the items
             reads = (name for loss in module.losses.values() for name in getattr(loss, "reads", ()))

@@ -5,8 +5,8 @@ by pixels of one image and write the result:
 
   keypoint-zoo edit factorized-puppets me.png --move 3:10,-4 --out moved.png
 
-Models of the configs named *_warp or *_subject render at the image's size;
-only they take --box.
+Models of the configs named *_warp, *_subject or *_clip render at the image's
+size; only they take --box and --crop.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from zoo.cli.output import (
     DEVICE_OPTION,
     LAYER_OPTION,
     REF_HELP,
+    SUBJECT_OPTION,
     CommandResult,
     UsageError,
     notice,
@@ -42,7 +43,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
     parser.add_argument("--box", **BOX_OPTION)
-    parser.add_argument("--layer", **LAYER_OPTION)
+    parser.add_argument("--crop", action="store_true", help="find the subject of each input")
+    parser.add_argument("--subject", **SUBJECT_OPTION)
+    layers = {"choices": (*LAYER_OPTION["choices"], "subject")}  # only a picture can be transparent
+    parser.add_argument("--layer", **(LAYER_OPTION | layers))
     parser.add_argument("--device", **DEVICE_OPTION)
 
 
@@ -56,6 +60,8 @@ def run(
     device: str | None = None,
     box: Sequence[int] | None = None,
     layer: str = "render",
+    crop: bool = False,
+    subject: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     number = r"-?\d+(?:\.\d+)?"
@@ -75,11 +81,13 @@ def run(
 
     if out is None:
         with use_device(device):
-            editor = Editor(ref, inputs, box)
+            editor = Editor(ref, inputs, box, crop=crop, subject=subject)
         run_server(create_server(PAGE, editor.handle_request, port), browser=not no_browser)
         return CommandResult({"frames": len(editor.frames)}, [])
     moves = {int(m[1]): (float(m[2]), float(m[3])) for m in matches if m}
     with use_device(device):
-        landmarks = edit(ref, inputs[0], moves, out, box=box, layer=layer)
+        landmarks = edit(
+            ref, inputs[0], moves, out, box=box, crop=crop, subject=subject, layer=layer
+        )
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
     return CommandResult({"out": out, "landmarks": landmarks}, [out, *lines])

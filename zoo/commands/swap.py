@@ -2,8 +2,8 @@
 
 The result is a grid: the poses above, the appearances on the left. For a whole
 video in another image's appearance: keypoint-zoo animate --absolute. Models of
-the configs named *_warp or *_subject render each image at its size; only they
-take --box.
+the configs named *_warp, *_subject or *_clip render each image at its size; only
+they take --box and --crop.
 """
 
 from __future__ import annotations
@@ -11,7 +11,14 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.cli.output import BOX_OPTION, DEVICE_OPTION, REF_HELP, CommandResult, notice
+from zoo.cli.output import (
+    BOX_OPTION,
+    DEVICE_OPTION,
+    REF_HELP,
+    SUBJECT_OPTION,
+    CommandResult,
+    notice,
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -22,6 +29,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--out", required=True, metavar="FILE", help="the grid, .png")
     parser.add_argument("--box", **BOX_OPTION)
+    parser.add_argument("--crop", action="store_true", help="find the subject of each input")
+    parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
 
 
@@ -31,6 +40,8 @@ def run(
     out: str,
     device: str | None = None,
     box: Sequence[int] | None = None,
+    crop: bool = False,
+    subject: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -38,7 +49,7 @@ def run(
     from zoo.rendering.edit_pose import swap
 
     with use_device(device):
-        count = swap(ref, images, out, box=box)
+        count = swap(ref, images, out, box=box, crop=crop, subject=subject)
     return CommandResult(
         {"out": out, "pictures": count}, [f"{out}: {count} images in {count} poses"]
     )

@@ -33,7 +33,7 @@ from registry.runtime.progress import track_progress, write_line
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
-from zoo.rendering.canvas import Canvas, Drawing, check_layer
+from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
 from zoo.rendering.driving import DrivingVideo
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
@@ -128,6 +128,11 @@ def animate(
     """
     source, driving, out = Path(source), Path(driving), Path(out)
     check_paths(out, source, driving)
+    if layer == CUTOUT:
+        raise ValueError(
+            "a video has no transparency. Write --layer foreground and --layer mask, or one "
+            "picture with `keypoint-zoo edit --layer subject`."
+        )
     if batch_size < 1:
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
     if reference_frame is not None and (absolute or best_frame):

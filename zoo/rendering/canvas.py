@@ -23,7 +23,7 @@ from components.data.media.resize import Crop, check_crop
 from components.data.media.transparency import Colour
 from components.data.motion.windows import window_around
 from components.visualization.images import BORDER_WIDTH, to_uint8
-from registry.contract import Layers, Outputs, need
+from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError
 from registry.framing import WHITE
 from zoo.models.preprocess import Preprocess
@@ -31,6 +31,7 @@ from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_
 from zoo.rendering.display_aspect import Image, display_size, resize
 
 LAYERS = ("mask", "foreground", "background")
+CUTOUT = "subject"  # the foreground with the mask as its transparency
 FEATHER = 0.04  # of a window's side: over this distance a render fades into the picture around it
 DISPLAY_SIZE = 256  # pixels; a model's smaller square is enlarged by a whole factor, up to this
 
@@ -122,11 +123,23 @@ def to_crop(box: Sequence[int], flag: str) -> Crop:
 
 def check_layer(layer: str, names: Sequence[str]) -> None:
     """Refuse a layer that is not among a model's ``layer_names``; every model has ``render``."""
-    if layer != "render" and layer not in names:
+    needed = {"render": (), CUTOUT: ("foreground", "mask")}.get(layer, (layer,))
+    if not set(needed) <= set(names):
         raise ValueError(
             f"this model has no layer '{layer}'. Those of factorized_video_warp have "
             f"{', '.join(LAYERS)}."
         )
+
+
+def select_layer(outputs: Outputs, layer: str) -> Tensor:
+    """Return the render or a layer, (B, C, H, W); the mask has 1 channel, and the subject 4."""
+    if layer != CUTOUT:
+        images: Tensor = need(outputs if layer == "render" else outputs.layers, layer)
+        return images
+    mask = need(outputs.layers, "mask")
+    # the colours beside the subject are arbitrary, and some viewers would show them
+    colours = need(outputs.layers, "foreground") * (mask > 0.5 / 255)
+    return torch.cat((colours, mask), dim=1)
 
 
 class Canvas:
@@ -141,9 +154,12 @@ class Canvas:
         region: the pixels of the window, from which the model draws.
         size, region_size: (width, height) at which the picture and the region look undistorted.
         magnification: the whole factor by which a small picture is enlarged in a grid.
+        backdrop: the picture without its subject, if that is known. It replaces the background
+            that a model with layers guesses.
     """
 
     magnification = 1
+    backdrop: Image | None = None
 
     def __init__(self, picture: Image, window: Crop, border: int = cv2.BORDER_CONSTANT) -> None:
         self.picture, self.window = picture, window
@@ -186,21 +202,43 @@ class Canvas:
         Args:
             outputs: with ``render``, and ``layers`` if the model has them.
             row: which of the batch.
-            layer: ``render``, ``background``, or, on black, ``mask`` or ``foreground``.
+            layer: ``render``, ``background``, or, on black, ``mask`` or ``foreground``. With
+                ``subject``, the picture is RGBA.
             centre: (x, y) in pixels to which the window's foreground moves. Without layers there is
                 nothing to put behind the subject, and it stays in its place.
         """
-        if layer == "render" and (centre is None or outputs.layers is None):
+        is_moved = centre is not None and outputs.layers is not None
+        if layer == "render" and not (is_moved or self._replaces_background(outputs)):
             return self.paste(need(outputs, "render")[row])
         layers: Layers = need(outputs, "layers")
         if layer == "background":
-            return self.paste(layers.background[row])
+            return self.paste(layers.background[row]) if self.backdrop is None else self.backdrop
         mask = need(layers, "mask")[row]
         window = self.window if centre is None else window_around(centre, self.window[2:])
         if layer == "render":
-            return _blend(self.paste(layers.background[row]), layers.foreground[row], window, mask)
+            background = self.compose(outputs, row, "background")
+            return _blend(background, layers.foreground[row], window, mask)
+        if layer == CUTOUT:
+            cutout = np.zeros((*self.picture.shape[:2], 4), np.uint8)
+            outer, inner = _overlap(window, cutout)
+            cutout[outer] = _to_frame(select_layer(outputs, CUTOUT)[row])[inner]
+            return cutout
         colours = layers.foreground[row] if layer == "foreground" else torch.ones_like(mask)
         return _blend(np.zeros_like(self.picture), colours.expand(3, -1, -1), window, mask)
+
+    def _replaces_background(self, outputs: Outputs) -> bool:
+        return self.backdrop is not None and has_field(outputs, "layers.mask")
+
+    def over_backdrop(self, outputs: Outputs) -> Outputs:
+        """Return the outputs for the window, with `backdrop` as their background if it is known."""
+        if self.backdrop is None or not self._replaces_background(outputs):
+            return outputs
+        layers: Layers = need(outputs, "layers")
+        region = Canvas(self.backdrop, self.window, cv2.BORDER_REPLICATE).region
+        background = torch.from_numpy(region).permute(2, 0, 1).to(layers.foreground) / 255
+        background = background.expand_as(layers.foreground)
+        render = torch.lerp(background, layers.foreground, need(layers, "mask"))
+        return replace(outputs, render=render, layers=replace(layers, background=background))
 
 
 class SquareCanvas(Canvas):
@@ -231,7 +269,7 @@ class SquareCanvas(Canvas):
         centre: Sequence[float] | None = None,
     ) -> Image:
         """Return a render, or a layer as the model has drawn it."""
-        return to_uint8(need(outputs if layer == "render" else outputs.layers, layer)[row])
+        return to_uint8(select_layer(outputs, layer)[row])
 
 
 def _to_frame(image: Tensor) -> Image:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -10,22 +11,25 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 import torch
 
 from components.data.media.displayed import iter_displayed
-from components.data.media.resize import to_normalized, to_pixels
+from components.data.media.resize import fit_image, to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
 from components.steps.rendering import as_renders, find_poses
 from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
-from registry.contract import Landmarks, Outputs, need
+from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.folders import claim_file
 from registry.runtime.threads import take_turns
 from zoo.models.load import best_device, load
-from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer
+from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, select_layer
 from zoo.rendering.display_aspect import Image, display_size, resize
+from zoo.rendering.driving import DrivingVideo
+from zoo.rendering.subject_windows import SubjectWindows
 
 PAGE = Path(__file__).with_name("edit_pose.html")
 MAX_FRAMES = 600  # that an editor holds in memory
@@ -40,6 +44,9 @@ class Editor:
         inputs: images, folders of images and videos; their first `MAX_FRAMES` frames are used.
         box: (left, top, width, height) in pixels: the part of each frame to work on, for a model
             with a ``working_size``. Such a model renders frames at their own size.
+        crop: instead of a box, find the subject of each input as ``prepare video`` does. In a
+            video, other frames then show the background behind it.
+        subject: as for ``zoo.predict``; it implies ``crop``.
 
     Attributes:
         frames: as the model sees them, (S, S, 3) uint8 RGB.
@@ -53,8 +60,17 @@ class Editor:
     """
 
     def __init__(
-        self, ref: str | Path, inputs: Iterable[str | Path], box: Sequence[int] | None = None
+        self,
+        ref: str | Path,
+        inputs: Iterable[str | Path],
+        box: Sequence[int] | None = None,
+        *,
+        crop: bool = False,
+        subject: str | None = None,
     ) -> None:
+        self._crops = crop or subject is not None
+        if self._crops and box is not None:
+            raise ValueError("--box excludes --crop and --subject. Give only one of them.")
         self.model: Any = load(ref, device=best_device())
         renders = as_renders(self.model, edits=True)
         if renders is None or self.model.preprocess is None:
@@ -62,12 +78,17 @@ class Editor:
                 f"{ref} does not reconstruct images. Give a model that has a decoder."
             )
         self._renders, self._drawing = renders, Drawing(self.model, ref, box)
+        if self._crops:
+            self._drawing.require_own_size("--crop")
+        self._subject = subject
+        self._windows: dict[str | Path, SubjectWindows] = {}
         inputs = list(inputs)
         for path in inputs:
             report_all_but_images(Path(path))
         fitted = chain.from_iterable(map(self._iter_fitted, inputs))
         self.frames, self.affines, self._origins = zip(*islice(fitted, MAX_FRAMES))
-        self._canvas = lru_cache(maxsize=8)(self._open_canvas)
+        self._cached_canvas = lru_cache(maxsize=8)(self._open_canvas)
+        self._canvas_lock = threading.Lock()
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
 
@@ -76,23 +97,45 @@ class Editor:
 
     def _iter_fitted(self, path: str | Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
         """Yield each frame of an input as the model sees it, with its affine and its origin."""
+        preprocess = self._drawing.preprocess
+        crop_scale = self.model.ood_detector.room if self.model.ood_detector else None
+        if self._crops:
+            background = self._drawing.background
+            fps = DrivingVideo(Path(path), background).fps
+            search = crop_scale, background, preprocess.finder, self._subject, MAX_FRAMES
+            self._windows[path] = SubjectWindows(Path(path), fps, *search)
         for position, frame in enumerate(self._read(path)):
-            image, affine = self._drawing.preprocess.fitted(frame)
+            if self._crops:
+                window = self._windows[path].window(position)
+                image, affine = fit_image(
+                    frame, preprocess.image_size, crop=window, border=cv2.BORDER_REPLICATE
+                )
+            else:
+                image, affine = preprocess.fitted(frame)
             if not position:
-                self._drawing.check([frame], path)
+                can_crop = crop_scale and self._renders.working_size
+                hint = "Add --crop, which finds the subject." if can_crop else ""
+                self._drawing.check([image if self._crops else frame], path, hint)
             yield image, affine, (path, position)
 
     @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
         return find_poses(self._renders, self._drawing.to_tensor([self._canvas(number).region]))
 
+    def _canvas(self, number: int) -> Canvas:
+        with self._canvas_lock:  # the page asks for a frame in two threads at once
+            return self._cached_canvas(number)
+
     def _open_canvas(self, number: int) -> Canvas:
         """Read a frame again if its own size is needed: all of them might not fit into memory."""
         path, position = self._origins[number]
-        return self._drawing.reopen(
-            (self.frames[number], self.affines[number]),
-            lambda: next(islice(self._read(path), position, None)),
-        )
+
+        def read() -> Image:
+            return next(islice(self._read(path), position, None))
+
+        if self._crops:
+            return self._windows[path].canvas(position, read())
+        return self._drawing.reopen((self.frames[number], self.affines[number]), read)
 
     @torch.no_grad()
     def reconstruct(
@@ -104,9 +147,9 @@ class Editor:
             number: index of the frame that gives the pose.
             xy: new positions of its landmarks, in [-1, 1]; None leaves them where they are.
             appearance: index of the frame that gives the appearance; None for the same frame.
-            layer: ``render``, or one of ``self.layers``.
+            layer: ``render``, one of ``self.layers``, or ``subject`` for foreground and mask.
 
-        Shapes: xy (K, 2) -> (3 or 1, S, S) in [0, 1]; with a ``working_size``, the size of
+        Shapes: xy (K, 2) -> (C, S, S) in [0, 1]; with a ``working_size``, the size of
             the part that the model sees of the frame that gives the appearance
 
         Raises:
@@ -114,15 +157,15 @@ class Editor:
         """
         appearance = number if appearance is None else appearance
         outputs = self._render(number, xy, appearance, layer)
-        images: torch.Tensor = need(outputs if layer == "render" else outputs.layers, layer)
-        return images[0].clamp(0, 1)
+        return select_layer(self._canvas(appearance).over_backdrop(outputs), layer)[0].clamp(0, 1)
 
     def draw(
         self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
     ) -> Image:
         """Return :meth:`reconstruct` as an undistorted picture, (H, W, 3) uint8 RGB.
 
-        With a ``working_size``, it is the whole frame that gives the appearance.
+        With a ``working_size``, it is the whole frame that gives the appearance. The layer
+        ``subject`` is RGBA.
         """
         appearance = number if appearance is None else appearance
         canvas, outputs = self._canvas(appearance), self._render(number, xy, appearance, layer)
@@ -183,15 +226,18 @@ def edit(
     *,
     box: Sequence[int] | None = None,
     layer: str = "render",
+    crop: bool = False,
+    subject: str | None = None,
 ) -> list[list[float]]:
     """Write an image reconstructed with moved landmarks.
 
     Args:
-        ref, image, box: see :class:`Editor`.
+        ref, image, box, crop, subject: see :class:`Editor`.
         moves: landmark index -> (x, y) by which it moves, in pixels of the image.
         out: the PNG file; it has the size of the image if the model has a ``working_size``, and
             else the model's resolution and the aspect ratio of what it sees of the image.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
+            Its ``subject`` is transparent outside the mask.
 
     Returns:
         The new landmarks in pixels of the image, (K, 2).
@@ -199,7 +245,7 @@ def edit(
     Raises:
         ValueError: there is no such landmark or layer.
     """
-    editor = Editor(ref, [image], box)
+    editor = Editor(ref, [image], box, crop=crop, subject=subject)
     affine = editor.affines[0]
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     for landmark, offset in moves.items():
@@ -220,6 +266,8 @@ def swap(
     out: str | Path,
     *,
     box: Sequence[int] | None = None,
+    crop: bool = False,
+    subject: str | None = None,
 ) -> int:
     """Write a PNG grid in which each image is rendered in the pose of every other.
 
@@ -228,7 +276,7 @@ def swap(
     ``working_size`` renders each image at its own size.
 
     Args:
-        ref, images, box: see :class:`Editor`.
+        ref, images, box, crop, subject: see :class:`Editor`.
         out: the file.
 
     Returns:
@@ -236,7 +284,7 @@ def swap(
 
     Source: factorized fig 5; keypointgan fig 11
     """
-    editor = Editor(ref, images, box)
+    editor = Editor(ref, images, box, crop=crop, subject=subject)
     indices, scale = range(len(editor.frames)), editor._canvas(0).magnification
     pictures = [editor.original(i) for i in indices]
     cell_height, cell_width = scale * np.max([picture.shape[:2] for picture in pictures], 0)

@@ -1,11 +1,10 @@
-"""``animate --crop``: the windows that follow a video's subject, and find it in a picture."""
+"""``--crop`` of the commands that draw: the windows around the subject of a video or a picture."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
-from functools import partial
-from itertools import pairwise
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice, pairwise
 from pathlib import Path
 from typing import Any
 
@@ -28,8 +27,11 @@ from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line
 from registry.subjects import Prompt
+from zoo.rendering.backdrops import Backdrops
 from zoo.rendering.canvas import Canvas
 from zoo.rendering.display_aspect import Image
+
+MAX_COPY_DIFFERENCE = 4.0  # grey levels, on average, by which saving a frame may change it
 
 
 class SubjectWindows:
@@ -43,6 +45,7 @@ class SubjectWindows:
         crop_scale: side of a window in lengths of its subject; None for the default.
         background: the colour behind transparent pixels; None for the stored ones.
         finder, subject: as for ``zoo.predict``.
+        max_frames: look only at so many of the first frames.
 
     Raises:
         ValueError: the video has no subject, or several at a time.
@@ -56,11 +59,16 @@ class SubjectWindows:
         background: Colour | None = WHITE,
         finder: str | Mapping[str, Any] | None = None,
         subject: str | None = None,
+        max_frames: int | None = None,
     ) -> None:
         self._finder = build(finder_config(finder or DEFAULT_FINDER), "finder", "detectors")
         prompt = None if subject is None else Prompt.parse(subject)
         self._crop_scale = crop_scale or DEFAULT_CROP_SCALE
-        read = partial(iter_displayed, path, set(), background)
+
+        def read() -> Iterator[Image]:
+            return islice(iter_displayed(path, set(), background), max_frames)
+
+        self._read = read
         with contextlib.closing(Footage(read, fps, self._crop_scale, prompt)) as footage:
             self._found = found = find_subjects(self._finder, footage)
         if not found.tracks:
@@ -84,6 +92,10 @@ class SubjectWindows:
             self._boxes[track.start :] = track.crops[-1]
             self._boxes[track.start : track.frames.stop] = track.crops
         self._shape = next(iter_displayed(path, set())).shape
+        self._backdrops = []
+        if not (found.has_rough_masks or footage.camera.takes_photographs):
+            masked = (track for track in tracks if track.masks)
+            self._backdrops = [Backdrops(read, track, footage.camera.moves) for track in masked]
 
     def window(self, number: int) -> Crop:
         """Return the window (left, top, width, height) of a frame."""
@@ -94,12 +106,33 @@ class SubjectWindows:
         """Return the window of a frame as (side, side, 3)."""
         return fit_image(frame, side, crop=self.window(number), border=cv2.BORDER_REPLICATE)[0]
 
+    def canvas(self, number: int, frame: Image) -> Canvas:
+        """Return a frame with its window, and with what other frames show behind its subject."""
+        canvas = Canvas(frame, self.window(number), cv2.BORDER_REPLICATE)
+        for backdrops in self._backdrops:
+            if number in backdrops.track.frames:
+                canvas.backdrop = backdrops.remove_subject(number, frame)
+        return canvas
+
+    def _find_frame(self, picture: Image) -> int | None:
+        """Return the number of the frame that a picture is a copy of, if that has a mask."""
+        if not self._backdrops or picture.shape != self._shape:
+            return None
+        number, frame = min(enumerate(self._read()), key=lambda each: cv2.norm(each[1], picture))
+        # only around the subject, since a static background is alike in any case
+        ours, theirs = (Canvas(image, self.window(number)).region for image in (frame, picture))
+        is_copy = cv2.absdiff(ours, theirs).mean() <= MAX_COPY_DIFFERENCE
+        is_tracked = any(number in each.track.frames for each in self._backdrops)
+        return number if is_copy and is_tracked else None
+
     def find(self, picture: Image) -> Canvas:
         """Return a picture, with the window around its subject.
 
         Raises:
             ValueError: the finder sees no subject in it.
         """
+        if (number := self._find_frame(picture)) is not None:
+            return self.canvas(number, picture)
         window = self.window(0)
         if picture.shape == self._shape and not np.ptp(self._boxes, axis=0).any():
             return Canvas(picture, window, cv2.BORDER_REPLICATE)

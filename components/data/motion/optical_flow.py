@@ -48,6 +48,12 @@ def dense_flow(first: Array, second: Array) -> Array:
     return np.asarray(estimator.calc(first, second, None))
 
 
+def pixel_grid(shape: Sequence[int]) -> Array:
+    """Return x and y (h, w, 2) float32 of each pixel of an image of this (height, width)."""
+    rows, columns = np.indices(shape[:2], np.float32)
+    return np.stack((columns, rows), axis=-1)
+
+
 def downsample_flow(flow: Array, stride: int) -> Array:
     """Return the mean of each square of `stride` x `stride` pixels.
 

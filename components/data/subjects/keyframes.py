@@ -11,7 +11,7 @@ from itertools import pairwise
 import cv2
 import numpy as np
 
-from components.data.motion.optical_flow import dense_flow
+from components.data.motion.optical_flow import dense_flow, pixel_grid
 from components.data.subjects.footage import Footage
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
@@ -82,12 +82,6 @@ def shrink(frame: Array) -> Array:
     if scale >= 1:
         return frame
     return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_LINEAR)
-
-
-def pixel_grid(shape: Sequence[int]) -> Array:
-    """Return x and y (h, w, 2) float32 of each pixel of an image of this (height, width)."""
-    rows, columns = np.indices(shape[:2], np.float32)
-    return np.stack((columns, rows), axis=-1)
 
 
 def _choose_frames(footage: Footage, interval: float) -> Iterator[tuple[int, range]]:

@@ -9,7 +9,7 @@ import cv2
 import numpy as np
 import torch
 
-from components.data.motion.optical_flow import dense_flow
+from components.data.motion.optical_flow import dense_flow, pixel_grid
 from components.data.motion.windows import (
     box_centers,
     boxes_around,
@@ -18,7 +18,7 @@ from components.data.motion.windows import (
     window_affine,
 )
 from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import Keyframe, pixel_grid, shrink
+from components.data.subjects.keyframes import Keyframe, shrink
 from components.ops.warp import warp
 from registry.runtime.progress import track_progress
 from registry.subjects import Mask
