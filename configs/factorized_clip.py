@@ -3,19 +3,21 @@
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020, which needs a static camera. This is factorized_subject.py, which says
 how it differs, for crops that follow their subject.
-Expects data/video: keypoint-zoo prepare video my.mp4 makes it, and the camera may move. The mask is
-taught by that set's masks. For its perceptual loss, it downloads ResNet-18 once (47 MB,
-Apache-2.0). To draw at the size of your picture: keypoint-zoo edit, swap and animate with --crop.
+Expects data/video: keypoint-zoo prepare video my.mp4 makes it, and the camera may move. That set's
+masks teach the model's. With a static camera, only what moves counts as the subject, unless you
+prepare with --finder features. For its loss, it downloads ResNet-18 once (47 MB, Apache-2.0).
+To draw at the size of your picture: keypoint-zoo edit, swap and animate, each with --crop.
 Other prepared clips in data/other_video are reconstructed from their first frames and scored by
 PSNR; without them, nothing is scored. Hardware: one CPU core for under ten minutes.
 """
 
 _base_ = "factorized_subject.py"
 
-model = dict(compositor=dict(texture=False, margin=2))
 losses = dict(
     squared=dict(weight=1.0),
-    regions=dict(layout_steps=200, cover=0.4, spill=0.5),
+    regions=dict(
+        segmentation=1.0, cover=0.6, spill=0.7, compactness=0.01, layout=0.05, layout_steps=200
+    ),
     perceptual=dict(
         type="losses/perceptual",
         name="resnet18",

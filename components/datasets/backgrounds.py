@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
@@ -86,6 +87,7 @@ class Backgrounds:
         t = index - int(self._ends[clip]) + len(frames)
         limit = min(NEAR_GAP, self.max_gap) if rng.random() < NEAR_SHARE else self.max_gap
         source_t = np.clip(t + rng.choice((-1, 1)) * rng.integers(1, limit + 1), 0, len(frames) - 1)
+        t, source_t = self._nearest_masked(frames, t), self._nearest_masked(frames, source_t)
         item = {
             **read_extra(self.frame_dataset, frames[t], self.clips[-1][1].stop - 1),
             "target": read_rgb(self.frame_dataset, frames[t]),
@@ -103,13 +105,18 @@ class Backgrounds:
         findings = self.frame_dataset.findings() if type(self.frame_dataset) is Frames else []
         return list(filter(has_training_masks, findings))
 
+    def _nearest_masked(self, frames: Sequence[int], t: int) -> int:
+        if type(self.frame_dataset) is not Frames:
+            return t
+        return self.frame_dataset.nearest_masked_frame(frames[t]) - frames[0]
+
     def _masked_background(self, frame: int) -> tuple[Array, Array] | None:
         frames = self.frame_dataset
         return frames.masked_background(frame) if type(frames) is Frames else None
 
     def _background(self, clip: int, t: int) -> Array:
         frames = self.clips[clip][1]
-        if masked := self._masked_background(frames[t % len(frames)]):
+        if masked := self._masked_background(frames[self._nearest_masked(frames, t % len(frames))]):
             return masked[1]
         if self._backgrounds is not None:
             return np.asarray(self._backgrounds[clip])

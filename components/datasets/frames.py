@@ -323,11 +323,15 @@ class Frames:
     def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return `sample`, and the masks of a prepared set if it has any to learn from.
 
+        With ``scene``, a frame in which the finder has lost the subject gives way to the nearest.
+
         Shapes: finder_mask, source_finder_mask (H, W) int8, 1 on the subject; -1 without a mask.
         """
         if self._training_masks is None:
             return self.sample(index, rng)
         clip, t, source_t = self._draw_pair(index, rng)
+        if self._backgrounds is not None and self._labelled is None:
+            t, source_t = self._nearest_masked(clip, t), self._nearest_masked(clip, source_t)
         return self._read_pair(clip, t, source_t) | {
             "finder_mask": self._training_masks.read(clip, t),
             "source_finder_mask": self._training_masks.read(clip, source_t),
@@ -339,6 +343,17 @@ class Frames:
             return None
         masks = TrainingMasks(self._clips)
         return masks if masks.clips else None
+
+    def nearest_masked_frame(self, index: int) -> int:
+        """Return the nearest frame of the same clip with a mask to learn from, or else this one."""
+        clip, t = self._locate_frame(index)
+        return index - t + self._nearest_masked(clip, t)
+
+    def _nearest_masked(self, clip: int, t: int) -> int:
+        if self._training_masks is None:
+            return t
+        used = range(self._used_starts[clip], self._used_stops[clip])
+        return self._training_masks.nearest_masked(clip, t, used)
 
     def _draw_pair(self, index: int, rng: np.random.Generator) -> tuple[int, int, int]:
         """Return an item's clip, and the positions of its target and its source in that."""

@@ -36,8 +36,11 @@ def is_head(encoder: Any) -> bool:
 
 
 def is_frames(dataset: Any) -> bool:
-    """Return whether a dataset is ``datasets/frames``, which may have a finder's masks."""
-    return isinstance(dataset, DATASETS.get("datasets/frames"))
+    """Return whether a dataset is ``datasets/frames``, which may have a finder's masks.
+
+    A subclass is not, since its images may differ from those that were masked.
+    """
+    return type(dataset) is DATASETS.get("datasets/frames")
 
 
 def read_prior_poses(prior: Any, prior_size: int | None, seed: int) -> Tensor | None:

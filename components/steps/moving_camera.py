@@ -21,12 +21,15 @@ PREPARE_HINT = (
 )
 
 
-def camera_moves(frames: Any) -> bool:
-    """Return what the finder has said of the camera, or else measure that in the longest clip."""
+def moves_without_masks(frames: Any) -> bool:
+    """Return whether the camera moves in a clip that has no masks to learn from.
+
+    Unless a finder has recorded that, it is measured in the longest clip.
+    """
     if not is_frames(frames):
         return False
     if any(findings := frames.findings()):
-        return any(finding.get("camera_moves") for finding in findings)
+        return any(each.get("camera_moves") and not has_training_masks(each) for each in findings)
     clips = [indices for _, indices in frames.clip_ranges()]
     longest = max(range(len(clips)), key=lambda clip: len(clips[clip]))
     if frames.has_moving_crop(longest):  # its background moves in any case
@@ -49,12 +52,13 @@ def describe_subtraction(module: Any, datasets: LazyDatasets) -> str:
         f"data.transforms.{i}" for i, each in enumerate(module.transforms) if _subtracts(each)
     ]
     frames = unwrap_dataset(datasets("train"))
-    if not parts or not camera_moves(frames):
+    if not parts or not is_frames(frames):
         return ""
     problem = f"the camera moves, so {', '.join(parts)} will take background for the subject"
-    moving = [finding for finding in frames.findings() if finding.get("camera_moves")]
-    if not (moving and all(map(has_training_masks, moving))):
+    if moves_without_masks(frames):
         return f"warning: {problem}. {PREPARE_HINT}"
+    if not any(finding.get("camera_moves") for finding in frames.findings()):
+        return ""
     cure = _find_lost_masks(module, datasets)
     return cure and f"warning: {problem}. {cure}"
 

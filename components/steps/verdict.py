@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from itertools import combinations
+from itertools import combinations, compress
 from typing import Any
 
 import numpy as np
 import torch
 
+from components.data.store.training_masks import has_training_masks
 from components.data.subjects.find import POINTING_HINT
 from components.ops.pixel_coordinates import to_pixel
 from components.steps.fit_encoder import is_frames, iter_masked_images
-from components.steps.moving_camera import PREPARE_HINT, camera_moves
+from components.steps.moving_camera import PREPARE_HINT, moves_without_masks
 from components.steps.still_landmarks import describe_stillness, predict_some
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.framing import unwrap_dataset
@@ -59,7 +60,7 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[st
                 f"warning: many landmarks do not lie on {what}. Look at the outlines in the set's "
                 "folder `sheets`. Of the configs, discovery_frames keeps to the subject best."
             )
-    if (shares is None or is_rough) and camera_moves(frames):
+    if moves_without_masks(frames):
         warnings.append(
             "warning: the camera moves, and the data have no masks that allow for that. The "
             f"landmarks may well lie on the background. {PREPARE_HINT}"
@@ -104,7 +105,9 @@ def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | Non
     if not is_frames(frames):
         return None
     device = next(pipeline.parameters()).device
-    indices = [index for _, clip in frames.clip_ranges() for index in clip]
+    clips = [clip for _, clip in frames.clip_ranges()]
+    sharp = list(compress(clips, map(has_training_masks, frames.findings())))
+    indices = [index for clip in sharp or clips for index in clip]
     chosen = [indices[i] for i in evenly_spaced(len(indices), NUM_MASKED_IMAGES)]
     shares = []
     for images, masks in iter_masked_images(frames, chosen, device):
@@ -116,7 +119,7 @@ def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | Non
 
 def _has_rough_masks(frames: Any) -> bool:
     findings = frames.findings() if is_frames(frames) else []
-    return any(finding.get("rough_masks") for finding in findings)
+    return not any(map(has_training_masks, findings))
 
 
 def _find_doubt(frames: Any) -> str:

@@ -102,6 +102,8 @@ class CutAndPaste:
             # The background has moved, and a render can only have that of the source.
             scene = warp(scenes.chunk(2)[0], grid.chunk(2)[0], padding="border")
             is_kept = torch.maximum(mask + shadow, is_pasted[:, None, None, None]).chunk(2)[1]
+            if batch.finder_mask is not None and not self._cropped:
+                is_kept = torch.maximum(is_kept, batch.finder_mask < 0)
             target = torch.lerp((scene * gain + offset).clamp(0, 1), driving, is_kept)
         cutout = Cutout(
             mask=mask,

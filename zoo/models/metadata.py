@@ -178,23 +178,27 @@ def find_plugins(model: Any) -> list[dict[str, str]]:
     return list(origins.values())
 
 
-def portable_finder(finder: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the config of a subject finder without its local paths, and warn of each."""
-    portable = {}
-    for key, value in finder.items():
-        if key != "type" and _is_local_path(value):
-            warnings.warn(
-                f"the subject finder's {key}={value!r} is a path on this machine, so the package "
-                "leaves it out, and crops with that argument's default.",
-                stacklevel=2,
-            )
-        else:
-            portable[key] = portable_finder(value) if isinstance(value, Mapping) else value
-    return portable
+def without_local_finder(preprocess: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a ``preprocess`` section; without its finder if that needs a local file, and warn."""
+    path = next(_iter_local_paths(preprocess.get("finder")), None)
+    if path is None:
+        return dict(preprocess)
+    warnings.warn(
+        f"the subject finder needs '{path}', which is a path on this machine. The package "
+        "therefore names no finder, and --crop takes the default one.",
+        stacklevel=2,
+    )
+    return {key: value for key, value in preprocess.items() if key != "finder"}
 
 
-def _is_local_path(value: Any) -> bool:
-    return isinstance(value, str) and (os.path.isabs(value) or os.path.exists(value))
+def _iter_local_paths(node: Any) -> Iterator[str]:
+    if isinstance(node, Mapping):
+        node = [value for key, value in node.items() if key != "type"]
+    if isinstance(node, (list, tuple)):
+        for value in node:
+            yield from _iter_local_paths(value)
+    elif isinstance(node, str) and (os.path.isabs(node) or os.path.exists(node)):
+        yield node
 
 
 def find_local_modules(model: nn.Module, cfg: Mapping[str, Any]) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable
 from itertools import islice
 
@@ -30,6 +31,7 @@ class Backdrops:
         self._read = read
         self.track = track
         self._views: dict[int, View] = {}
+        self._lock = threading.Lock()  # a page answers each request in a thread of its own
         step = None if camera_moves else lambda _: np.eye(3)
         self._background = MovingBackground(self._views.__getitem__, len(track.frames), step)
 
@@ -38,10 +40,12 @@ class Backdrops:
         t = number - self.track.start
         if self.track.masks[t] is None:
             return None
-        self._load(range(len(self.track.frames))[max(t - DISTANCES[-1], 0) : t + DISTANCES[-1] + 1])
+        near = slice(max(t - DISTANCES[-1], 0), t + DISTANCES[-1] + 1)
         size = frame.shape[1::-1]
-        filled = cv2.resize(self._background.fill(t), size, interpolation=cv2.INTER_CUBIC)
-        hole = cv2.resize(self._views[t].hole.astype(np.float32), size)
+        with self._lock:
+            self._load(range(len(self.track.frames))[near])
+            filled = cv2.resize(self._background.fill(t), size, interpolation=cv2.INTER_CUBIC)
+            hole = cv2.resize(self._views[t].hole.astype(np.float32), size)
         return np.asarray(cv2.blendLinear(filled, frame, hole, 1 - hole))
 
     def _load(self, wanted: range) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -154,12 +154,11 @@ class Canvas:
         region: the pixels of the window, from which the model draws.
         size, region_size: (width, height) at which the picture and the region look undistorted.
         magnification: the whole factor by which a small picture is enlarged in a grid.
-        backdrop: the picture without its subject, if that is known. It replaces the background
-            that a model with layers guesses.
+        find_backdrop: returns `backdrop`; it is called only if that is needed.
     """
 
     magnification = 1
-    backdrop: Image | None = None
+    find_backdrop: Callable[[], Image | None] | None = None
 
     def __init__(self, picture: Image, window: Crop, border: int = cv2.BORDER_CONSTANT) -> None:
         self.picture, self.window = picture, window
@@ -171,6 +170,11 @@ class Canvas:
         )
         self.size: tuple[int, int] = picture.shape[1], picture.shape[0]
         self.region_size = window[2:]
+
+    @cached_property
+    def backdrop(self) -> Image | None:
+        """The picture without its subject, if that is known; it replaces a model's background."""
+        return self.find_backdrop() if self.find_backdrop else None
 
     def row_height(self, other: Canvas) -> int:
         """Return the height at which this picture and another are shown side by side."""
@@ -227,11 +231,11 @@ class Canvas:
         return _blend(np.zeros_like(self.picture), colours.expand(3, -1, -1), window, mask)
 
     def _replaces_background(self, outputs: Outputs) -> bool:
-        return self.backdrop is not None and has_field(outputs, "layers.mask")
+        return has_field(outputs, "layers.mask") and self.backdrop is not None
 
     def over_backdrop(self, outputs: Outputs) -> Outputs:
         """Return the outputs for the window, with `backdrop` as their background if it is known."""
-        if self.backdrop is None or not self._replaces_background(outputs):
+        if not has_field(outputs, "layers.mask") or self.backdrop is None:
             return outputs
         layers: Layers = need(outputs, "layers")
         region = Canvas(self.backdrop, self.window, cv2.BORDER_REPLICATE).region

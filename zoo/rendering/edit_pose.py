@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -18,12 +17,14 @@ import torch
 from components.data.media.displayed import iter_displayed
 from components.data.media.resize import fit_image, to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
+from components.data.subjects.find import MOTION_FINDER
 from components.steps.rendering import as_renders, find_poses
 from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.folders import claim_file
+from registry.runtime.progress import write_line
 from registry.runtime.threads import take_turns
 from zoo.models.load import best_device, load
 from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, select_layer
@@ -87,8 +88,7 @@ class Editor:
             report_all_but_images(Path(path))
         fitted = chain.from_iterable(map(self._iter_fitted, inputs))
         self.frames, self.affines, self._origins = zip(*islice(fitted, MAX_FRAMES))
-        self._cached_canvas = lru_cache(maxsize=8)(self._open_canvas)
-        self._canvas_lock = threading.Lock()
+        self._canvas = lru_cache(maxsize=8)(self._open_canvas)
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
 
@@ -102,7 +102,10 @@ class Editor:
         if self._crops:
             background = self._drawing.background
             fps = DrivingVideo(Path(path), background).fps
-            search = crop_scale, background, preprocess.finder, self._subject, MAX_FRAMES
+            finder = preprocess.finder
+            if finder == {"type": MOTION_FINDER}:  # the default one also serves pictures
+                finder = None
+            search = crop_scale, background, finder, self._subject, MAX_FRAMES
             self._windows[path] = SubjectWindows(Path(path), fps, *search)
         for position, frame in enumerate(self._read(path)):
             if self._crops:
@@ -113,18 +116,17 @@ class Editor:
             else:
                 image, affine = preprocess.fitted(frame)
             if not position:
-                can_crop = crop_scale and self._renders.working_size
-                hint = "Add --crop, which finds the subject." if can_crop else ""
-                self._drawing.check([image if self._crops else frame], path, hint)
+                self._drawing.check([image if self._crops else frame], path)
+                is_whole = not (self._crops or preprocess.crop) and len(frame) != frame.shape[1]
+                if is_whole and crop_scale and self._renders.working_size:
+                    write_line(
+                        f"warning: the model expects a crop, and '{path}' is none. Add --crop."
+                    )
             yield image, affine, (path, position)
 
     @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
         return find_poses(self._renders, self._drawing.to_tensor([self._canvas(number).region]))
-
-    def _canvas(self, number: int) -> Canvas:
-        with self._canvas_lock:  # the page asks for a frame in two threads at once
-            return self._cached_canvas(number)
 
     def _open_canvas(self, number: int) -> Canvas:
         """Read a frame again if its own size is needed: all of them might not fit into memory."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from itertools import islice, pairwise
 from pathlib import Path
 from typing import Any
@@ -111,7 +112,7 @@ class SubjectWindows:
         canvas = Canvas(frame, self.window(number), cv2.BORDER_REPLICATE)
         for backdrops in self._backdrops:
             if number in backdrops.track.frames:
-                canvas.backdrop = backdrops.remove_subject(number, frame)
+                canvas.find_backdrop = partial(backdrops.remove_subject, number, frame)
         return canvas
 
     def _find_frame(self, picture: Image) -> int | None:

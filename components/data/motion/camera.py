@@ -15,7 +15,12 @@ import numpy as np
 from components.data.motion.blobs import (
     Blob,
 )
-from components.data.motion.foreground import MIN_CONTRAST, edge_strength, find_blobs
+from components.data.motion.foreground import (
+    MIN_CONTRAST,
+    color_difference,
+    edge_strength,
+    find_blobs,
+)
 from components.data.motion.medians import median_image
 from registry.type_aliases import Array
 
@@ -32,6 +37,10 @@ MAX_EDGE_CHANGE = 0.2  # of their strength, if they have not moved
 MIN_UNCHANGED_SHARE = 0.4  # of the squares with edges; with more, the camera has not moved
 MAX_STATIC_SHIFT = 0.01  # of the width; a camera that moves less counts as static
 MAX_STATIC_STEP = 0.005  # the same from one frame to the next
+NUM_SCENE_FRAMES = 16
+MAX_SCENE_CHANGE = 0.2  # of the pixels, which may differ from the median of a scene that stays
+STRONG_EDGE_PERCENTILE = 99
+MIN_KEPT_EDGES = 0.6  # of their strength, in that median
 
 
 def camera_motion(frames: Array) -> float:
@@ -42,6 +51,19 @@ def camera_motion(frames: Array) -> float:
     """
     reference = frames[len(frames) // 2]
     return typical_shift((reference, frame) for frame in frames[:: max(len(frames) // 20, 1)])
+
+
+def keeps_its_scene(frames: Array) -> bool:
+    """Return whether distant frames (N, H, W, 3) share most pixels and their strongest edges.
+
+    They do if only the belt of a treadmill passes, but not during a pan.
+    """
+    frames = frames[:: max(len(frames) // NUM_SCENE_FRAMES, 1)]
+    median = median_image(frames)
+    changes = [(color_difference(frame, median) > MIN_CONTRAST).mean() for frame in frames]
+    strongest = np.percentile([edge_strength(frame) for frame in frames], STRONG_EDGE_PERCENTILE)
+    kept = np.percentile(edge_strength(median), STRONG_EDGE_PERCENTILE)
+    return bool(np.median(changes) < MAX_SCENE_CHANGE and kept > MIN_KEPT_EDGES * strongest)
 
 
 def typical_shift(pairs: Iterable[tuple[Array, Array]], percentile: float = 90) -> float:

@@ -32,7 +32,7 @@ NOISE_VARIANCE = 10.0  # squared grey levels by which two views of the backgroun
 INPAINT_WEIGHT = 3e-5  # of the inpainted colour, beside those of other frames
 SEAM_SHARE = 0.9  # of the difference at the edge of a hole, which is continued into it
 HOLE_MARGIN = 0.1  # of the root of a mask's area; it covers blur, and some of what the mask misses
-MAX_CACHED_STEPS = 8192
+MAX_CACHED_STEPS = 2048
 
 
 class View(NamedTuple):
@@ -144,7 +144,10 @@ class MovingBackground:
             whole = 0, 0, *full_size
             homography = step_between_windows(homography, whole, whole, size)
         else:
-            homography = estimate_homography(first.image, second.image, first.hole | second.hole)
+            hidden = first.hole | second.hole
+            homography = estimate_homography(
+                first.image, second.image, None if hidden.all() else hidden
+            )
         if homography is None:
             return None
         forward, is_reliable = _follow_background(first, second, homography)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from functools import partial
+from typing import Any
 
 import numpy as np
 
@@ -14,8 +15,8 @@ from components.data.store.training_masks import NO_MASK, TrainingMasks
 from registry.image_size import as_pair
 from registry.type_aliases import Array
 
-MAX_CACHE_BYTES = 512 * 2**20
-MAX_CACHED_CLIPS = 64
+MAX_CACHE_BYTES = 256 * 2**20
+MAX_CACHED_CLIPS = 16
 
 
 class MaskedBackgrounds:
@@ -31,6 +32,9 @@ class MaskedBackgrounds:
         self._size = as_pair(masks.store.image_size)[::-1]
         self._clips: OrderedDict[int, MovingBackground] = OrderedDict()
         self._cache: dict[tuple[int, int], Array] = {}
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**self.__dict__, "_clips": OrderedDict(), "_cache": {}}
 
     def read(self, clip: int, t: int) -> Array:
         """Return the background (H, W, 3) uint8 of a frame; without a mask, the frame itself."""

@@ -51,3 +51,14 @@ class TrainingMasks:
         if len(self._cache) * mask.nbytes < MAX_CACHE_BYTES:
             self._cache[clip, t] = mask.copy()
         return mask
+
+    def nearest_masked(self, clip: int, t: int, allowed: range) -> int:
+        """Return the allowed frame nearest to t that has a mask; t itself if there is none.
+
+        Nothing separates the subject from the background in a frame where the finder lost it.
+        """
+        for distance in range(len(allowed) if clip in self.clips else 0):
+            for other in (t - distance, t + distance):
+                if other in allowed and self.read(clip, other)[0, 0] != NO_MASK:
+                    return other
+        return t

@@ -15,6 +15,7 @@ from components.data.motion.camera import (
     MAX_STATIC_STEP,
     camera_motion,
     estimate_homography,
+    keeps_its_scene,
     typical_shift,
 )
 from components.data.motion.cuts import CutDetector
@@ -131,6 +132,8 @@ class Footage:
         # a fast camera leaves distant frames nothing in common
         pairs = ((expand_gray(first), expand_gray(second)) for first, second in self._pairs)
         step = typical_shift(pairs, STEP_PERCENTILE)
+        if step > MAX_STATIC_STEP and keeps_its_scene(self.samples):
+            step = 0.0
         moves = shift > MAX_STATIC_SHIFT or step > MAX_STATIC_STEP
         return Camera(moves=moves, shift=max(shift, step), cuts=cuts)
 

@@ -27,8 +27,8 @@ from zoo.models.metadata import (
     describe_coordinates,
     describe_model,
     find_plugins,
-    portable_finder,
     pretrained_backbones,
+    without_local_finder,
 )
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
@@ -119,10 +119,8 @@ def save(
         rebuilt, preprocess, Preprocess.from_record(preprocess)
     )
     _check_rebuilt(model, state, golden, name)
-    parts = [{**architecture["args"], "type": architecture["type"]}]
-    if "finder" in preprocess:
-        preprocess = {**preprocess, "finder": portable_finder(preprocess["finder"])}
-        parts.append(preprocess["finder"])
+    preprocess = without_local_finder(preprocess)
+    parts = [{**architecture["args"], "type": architecture["type"]}, preprocess.get("finder")]
     config = {
         "format": schema.FORMAT,
         "format_version": schema.BACKBONES_FORMAT_VERSION if references else schema.FORMAT_VERSION,

@@ -225,3 +225,17 @@ def test_a_subject_that_enters_fits_into_its_crops():
     boxes = np.tile((0.0, 0, 40, 200), (20, 1))
     boxes[:2, 2:] = (2, 12), (10, 60)
     assert (follow_boxes(boxes, FPS, 1.25)[:, 3] >= 200).all()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_rig", [False, True])
+def test_the_belt_of_a_treadmill_is_no_pan(has_rig, monkeypatch):
+    # as in a long recording, whose distant frames cannot be aligned
+    monkeypatch.setattr("components.data.subjects.footage.camera_motion", lambda frames: 0.0)
+    noise = np.random.default_rng(0).integers(30, 55, (40, 100, 1), np.uint8).repeat(3, axis=2)
+    belt = cv2.resize(noise, None, fx=4, fy=4, interpolation=cv2.INTER_NEAREST)
+    frames = [belt[:, 5 * t :][:, :240].copy() for t in range(16)]
+    for frame in frames if has_rig else ():
+        frame[20:30] = 220
+    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
+        assert footage.camera.moves != has_rig

@@ -1,5 +1,6 @@
 """A finder's masks on their way from a prepared set to the losses, and to drawn pictures."""
 
+import sqlite3
 from dataclasses import replace
 
 import cv2
@@ -139,6 +140,19 @@ def test_a_cut_out_target_stands_before_the_background_of_its_source():
     darkest = [images.amin(dim=(1, 2, 3)) for images in (batch.source, batch.target, batch.driving)]
     torch.testing.assert_close(darkest[0], darkest[1])
     assert (darkest[2] > darkest[1] + 0.1).all()
+
+
+@pytest.mark.slow
+def test_no_layers_are_learned_from_frames_in_which_the_subject_was_lost(root):
+    with sqlite3.connect(f"{root}/frames.sqlite") as database:
+        database.execute("UPDATE subjects SET mask = NULL WHERE frame % 4 > 0")
+    database.close()
+    frames = Frames(root=root, image_size=32, scene=True)
+    for dataset in (frames, Backgrounds(frame_dataset=frames, encoder=torch.nn.Module())):
+        batch = training_batch(dataset)
+        for image in ("source", "target"):
+            is_wrong = is_red(getattr(batch, image)) != find_foreground(batch, image)
+            assert is_wrong.float().mean(dim=(1, 2, 3)).max() < 0.03
 
 
 class Darken:

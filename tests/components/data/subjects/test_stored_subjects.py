@@ -142,15 +142,17 @@ def test_the_masks_decide_which_of_two_objects_is_the_foreground(colour, registe
 @pytest.mark.slow
 def test_a_package_names_the_plugin_of_its_finder_but_no_local_path(monkeypatch, tmp_path):
     monkeypatch.setattr("zoo.models.metadata.find_plugin", lambda name: ("acme", "1.2"))
-    moving = {"type": "detectors/acme/red", "interval": 0.5}
-    finder = {"type": "detectors/auto", "moving": moving | {"weights": str(tmp_path / "w.pt")}}
     cfg = registry.load_config("factorized_video", {"width": 4})
-    options = {"name": "red", "license": "mit", "cfg": cfg, "framing": {"finder": finder}}
+
+    def save(name, **arguments):
+        finder = {"type": "detectors/auto", "moving": {"type": "detectors/acme/red", **arguments}}
+        options = {"name": name, "license": "mit", "cfg": cfg, "framing": {"finder": finder}}
+        package = zoo.save(build_model(cfg).eval(), tmp_path / name, **options)
+        return json.loads((package / "config.json").read_text())
+
+    assert [plugin["requires"] for plugin in save("plain")["plugins"]] == ["acme>=1.2"]
     with pytest.warns(UserWarning, match="is a path on this machine"):
-        package = zoo.save(build_model(cfg).eval(), tmp_path / "package", **options)
-    config = json.loads((package / "config.json").read_text())
-    assert config["preprocess"]["finder"] == {"type": "detectors/auto", "moving": moving}
-    assert [plugin["requires"] for plugin in config["plugins"]] == ["acme>=1.2"]
+        assert "finder" not in save("local", files=[str(tmp_path / "w.pt")])["preprocess"]
 
 
 def test_animate_follows_a_finder_and_asks_it_about_the_picture(clip, finder):
