@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from itertools import pairwise
@@ -27,6 +28,7 @@ from registry.subjects import Camera, Prompt
 from registry.type_aliases import Array
 
 NUM_STEP_PAIRS = 8  # pairs of consecutive frames that are compared; up to twice as many
+SLOW_PAN_FRAMES = 12  # between two frames that show a pan which consecutive ones hide
 STEP_PERCENTILE = 75
 MIN_PHOTOGRAPH_CUTS = 0.5  # of the frames; with more cuts, they are no recording
 
@@ -65,7 +67,7 @@ class Footage:
         self.fps, self.crop_scale, self.prompt = fps, crop_scale, prompt
         self._read = read
         self.num_frames, self.has_one_size = 0, True
-        self._pairs: list[tuple[Array, Array]] = []
+        self._triples: list[tuple[Array, Array, Array]] = []  # an earlier frame, and two in a row
         self._cuts = CutDetector()
         self.small = DownscaledFrames(self._iter_checked)
         try:
@@ -111,17 +113,18 @@ class Footage:
 
     def _iter_surveyed(self) -> Iterator[Array]:
         """Yield the downscaled frames, and collect what tells of the camera."""
-        previous, stride = None, 1
+        recent: deque[Array] = deque(maxlen=SLOW_PAN_FRAMES)
+        stride = 1
         for frame in track_progress(self.small.iter_gray_or_rgb(), None, "reading"):
             self.num_frames += 1
             if not self.has_one_size:
                 continue
-            if previous is not None and self.num_frames % stride == 0:
-                self._pairs.append((previous, frame))
-                if len(self._pairs) == 2 * NUM_STEP_PAIRS:
-                    self._pairs, stride = self._pairs[::2], 2 * stride
+            if recent and self.num_frames % stride == 0:
+                self._triples.append((recent[0], recent[-1], frame))
+                if len(self._triples) == 2 * NUM_STEP_PAIRS:
+                    self._triples, stride = self._triples[::2], 2 * stride
             self._cuts.update(frame)
-            previous = frame
+            recent.append(frame)
             yield frame
 
     def _judge_camera(self) -> Camera:
@@ -129,13 +132,19 @@ class Footage:
         if not self.has_one_size or len(cuts) >= MIN_PHOTOGRAPH_CUTS * (self.num_frames - 1):
             return Camera(cuts=range(1, self.num_frames), takes_photographs=True)
         shift = camera_motion(self.samples)
-        # a fast camera leaves distant frames nothing in common
-        pairs = ((expand_gray(first), expand_gray(second)) for first, second in self._pairs)
-        step = typical_shift(pairs, STEP_PERCENTILE)
-        if step > MAX_STATIC_STEP and keeps_its_scene(self.samples):
-            step = 0.0
-        moves = shift > MAX_STATIC_SHIFT or step > MAX_STATIC_STEP
-        return Camera(moves=moves, shift=max(shift, step), cuts=cuts)
+        if shift > MAX_STATIC_SHIFT or keeps_its_scene(self.samples):
+            return Camera(moves=shift > MAX_STATIC_SHIFT, shift=shift, cuts=cuts)
+        # A fast or a long pan leaves distant frames nothing in common, so compare nearer ones.
+        triples = [tuple(map(expand_gray, triple)) for triple in self._triples]
+        neighbours = list(pairwise(self.samples))
+        for pairs, limit in (
+            ([(previous, frame) for _, previous, frame in triples], MAX_STATIC_STEP),
+            ([(earlier, frame) for earlier, _, frame in triples], MAX_STATIC_SHIFT),
+            (neighbours[:: max(len(neighbours) // NUM_STEP_PAIRS, 1)], MAX_STATIC_SHIFT),
+        ):
+            if (step := typical_shift(pairs, STEP_PERCENTILE)) > limit:
+                return Camera(moves=True, shift=max(shift, step), cuts=cuts)
+        return Camera(shift=shift, cuts=cuts)
 
     def _check_prompt_frame(self) -> None:
         if self.prompt is not None and 0 < self.num_frames <= self.prompt.frame:

@@ -239,3 +239,12 @@ def test_the_belt_of_a_treadmill_is_no_pan(has_rig, monkeypatch):
         frame[20:30] = 220
     with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
         assert footage.camera.moves != has_rig
+
+
+@pytest.mark.slow
+def test_a_slow_pan_is_noticed_in_a_long_recording():
+    noise = np.random.default_rng(0).integers(0, 256, (24, 700, 3), np.uint8)
+    world = cv2.resize(noise, None, fx=4, fy=4)
+    frames = [world[:, t : t + 320] for t in range(2400)]
+    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
+        assert footage.camera.moves
