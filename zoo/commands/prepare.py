@@ -198,10 +198,13 @@ def _prepare_dataset(
     from registry.build import build
     from registry.config.options import format_option, parse_options
     from registry.runtime import shell
+    from registry.subjects import Prompt
 
     inputs = [*paths, *raw]
     if not inputs:
         raise UsageError(f"prepare {name} needs --raw: the folder with what you downloaded.")
+    if subject is not None:  # first, since the rest of `--subject 10 20` looks like a file
+        Prompt.parse(subject)
     if name == "video" and (missing := [path for path in inputs if not os.path.exists(path)]):
         where = "" if os.path.isabs(missing[0]) else f" in the current folder, {os.getcwd()}"
         raise FileNotFoundError(

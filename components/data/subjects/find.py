@@ -9,11 +9,11 @@ from typing import Any
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
-from components.data.motion.windows import follow_boxes
+from components.data.motion.windows import draw_mask, follow_boxes, window_around
 from components.data.subjects.footage import Footage
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
-from registry.subjects import Box, Camera, Subjects, SubjectTrack
+from registry.subjects import Box, Camera, Mask, Prompt, Subjects, SubjectTrack
 from registry.type_aliases import Array
 
 DEFAULT_FINDER = "detectors/auto"
@@ -22,6 +22,13 @@ POINTING_HINT = (
     "To choose the subject, crop that recording by itself with another --out, and add --subject "
     "X,Y: a pixel on it in the first frame, or X,Y@FRAME."
 )
+BOX_HINT = (
+    "With another --out, try a box around it in a frame where it is large and stands apart: "
+    "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
+)
+PROMPT_TOLERANCE = 0.1  # of a subject's length, by which a point may lie beside its mask
+MIN_PROMPT_SHARE = 0.1  # of the user's box, which the subject must fill
+PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with either
 MIN_REPORTED_ABSENCE = 0.02  # of the frames
 
 
@@ -42,8 +49,13 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
         raise ValueError(f"{name} must return Subjects, not {type(found).__name__}.")
     tracks = [_complete(track, footage, name) for track in found.tracks]
     notes = [*describe_camera(footage.camera), *found.notes]
+    if footage.prompt is not None and not _meets_prompt(tracks, footage.prompt):
+        doubt = f"what was found in frame {footage.prompt.frame} is not where you pointed"
+        found = replace(found, doubt=doubt)
     if found.doubt:
         hint = f" {POINTING_HINT}" if follows_prompt else ""
+        if footage.prompt is not None:
+            hint = f" {BOX_HINT}"
         notes.append(f"warning: the subject is uncertain: {found.doubt}.{hint}")
     return replace(found, tracks=tracks, notes=notes, finder=found.finder or name)
 
@@ -101,6 +113,23 @@ def describe_absence(tracks: list[SubjectTrack], num_frames: int, always: bool) 
         f"no subject is visible in {100 * share:.2g} % of the frames; they are left out: "
         f"{format_frames(np.flatnonzero(is_left_out))}."
     ]
+
+
+def _meets_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> bool:
+    """Return whether a subject lies at the user's point, or fills some of their box."""
+    for track in tracks:
+        t = prompt.frame - track.start
+        if prompt.frame not in track.frames or not np.isfinite(track.boxes[t]).all():
+            continue
+        box = tuple(track.boxes[t].tolist())
+        mask = (track.masks[t] if track.masks else None) or Mask(np.ones(PROMPT_SIZE), box)
+        window, min_share = prompt.box, MIN_PROMPT_SHARE
+        if prompt.is_point:
+            side = max(2 * PROMPT_TOLERANCE * max(box[2:]), 1)
+            window, min_share = window_around(prompt.center, (side, side)), 0.0
+        if draw_mask(mask, window, PROMPT_SIZE).mean() > min_share:
+            return True
+    return False
 
 
 def _complete(track: SubjectTrack, footage: Footage, name: str) -> SubjectTrack:

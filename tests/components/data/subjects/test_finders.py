@@ -248,3 +248,14 @@ def test_a_slow_pan_is_noticed_in_a_long_recording():
     frames = [world[:, t : t + 320] for t in range(2400)]
     with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
         assert footage.camera.moves
+
+
+@pytest.mark.parametrize(
+    ("subject", "is_missed"),
+    [("80,48", False), ("55,30,50,36", False), ("20,20", True), ("96,40,50,50", True)],
+)
+def test_a_subject_that_is_not_the_one_pointed_at_gets_a_warning(subject, is_missed):
+    finder = RedFinder()
+    finder.follows_prompt = True
+    notes = find(shot(2)[0], finder, subject).notes
+    assert any("is not where you pointed" in note for note in notes) == is_missed
