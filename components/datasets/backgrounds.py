@@ -100,19 +100,24 @@ class Backgrounds:
         }
         return item, (frames[t], frames[source_t])
 
+    @property
+    def _plain_frames(self) -> Frames | None:
+        """The wrapped dataset, if it is one whose masks match its images."""
+        frames: object = self.frame_dataset
+        return frames if type(frames) is Frames else None
+
     @cached_property
     def _masked_clips(self) -> list[dict[str, Any]]:
-        findings = self.frame_dataset.findings() if type(self.frame_dataset) is Frames else []
+        findings = [] if self._plain_frames is None else self._plain_frames.findings()
         return list(filter(has_training_masks, findings))
 
     def _nearest_masked(self, frames: Sequence[int], t: int) -> int:
-        if type(self.frame_dataset) is not Frames:
+        if self._plain_frames is None:
             return t
-        return self.frame_dataset.nearest_masked_frame(frames[t]) - frames[0]
+        return self._plain_frames.nearest_masked_frame(frames[t]) - frames[0]
 
     def _masked_background(self, frame: int) -> tuple[Array, Array] | None:
-        frames = self.frame_dataset
-        return frames.masked_background(frame) if type(frames) is Frames else None
+        return None if self._plain_frames is None else self._plain_frames.masked_background(frame)
 
     def _background(self, clip: int, t: int) -> Array:
         frames = self.clips[clip][1]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 from torch import Tensor
@@ -28,9 +28,8 @@ def apply_transform(transform: Any, batch: Batch, seeds: Tensor) -> Batch:
     """Return a transformed batch; without its masks if they may no longer match its images."""
     keeps_masks = is_shipped(type(transform)) or getattr(transform, "keeps_finder_masks", False)
     if batch.finder_mask is None or keeps_masks:
-        result: Batch = transform(batch, seeds)
-        return result
-    result = transform(replace(batch, finder_mask=None, source_finder_mask=None), seeds)
+        return cast(Batch, transform(batch, seeds))
+    result: Batch = transform(replace(batch, finder_mask=None, source_finder_mask=None), seeds)
     if all(getattr(result, key) is getattr(batch, key) for key in ("source", "driving", "target")):
         return replace(result, **{key: getattr(batch, key) for key in FINDER_MASK_KEYS})
     return result

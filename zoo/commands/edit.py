@@ -45,8 +45,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--box", **BOX_OPTION)
     parser.add_argument("--crop", action="store_true", help="find the subject of each input")
     parser.add_argument("--subject", **SUBJECT_OPTION)
-    layers = {"choices": (*LAYER_OPTION["choices"], "subject")}  # only a picture can be transparent
-    parser.add_argument("--layer", **(LAYER_OPTION | layers))
+    layer_option = dict(LAYER_OPTION)
+    layer_option["choices"] += ("subject",)  # only a picture can be transparent
+    parser.add_argument("--layer", **layer_option)
     parser.add_argument("--device", **DEVICE_OPTION)
 
 

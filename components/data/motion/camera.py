@@ -154,7 +154,7 @@ def _track_corners(first: Array, second: Array, hidden: Array | None = None) -> 
     is_free = np.ones((height, width), np.uint8)
     if hidden is not None:
         is_free -= cv2.dilate(hidden.astype(np.uint8), np.ones(window))
-    cell_corners = [np.empty((0, 1, 2), np.float32)]
+    cell_corners: list[Array] = [np.empty((0, 1, 2), np.float32)]
     for top in range(0, height, CORNER_CELL_SIZE):
         for left in range(0, width, CORNER_CELL_SIZE):
             cell = np.s_[top : top + CORNER_CELL_SIZE, left : left + CORNER_CELL_SIZE]
