@@ -2,8 +2,8 @@
 
 The result is a grid: the poses above, the appearances on the left. For a whole
 video in another image's appearance: keypoint-zoo animate --absolute. Models of
-the configs named *_warp, *_subject or *_clip render each image at its size; only
-they take --box and --crop.
+the configs named *_warp, *_subject or *_clip render each image at its size;
+only they take --box and --crop.
 """
 
 from __future__ import annotations
