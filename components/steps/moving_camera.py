@@ -64,7 +64,8 @@ def describe_subtraction(module: Any, datasets: LazyDatasets) -> str:
 
 
 def _subtracts(part: Any) -> bool:
-    reads_scene = "batch.scene" in getattr(part, "reads", ())
+    reads = getattr(part, "reads", ())  # a user's transform may mean something else by it
+    reads_scene = isinstance(reads, (tuple, list, set, frozenset)) and "batch.scene" in reads
     return reads_scene or getattr(part, "subtracts_background", False) is True
 
 

@@ -26,8 +26,8 @@ def sample_with_masks(dataset: Any, index: int, rng: np.random.Generator) -> dic
 
 def apply_transform(transform: Any, batch: Batch, seeds: Tensor) -> Batch:
     """Return a transformed batch; without its masks if they may no longer match its images."""
-    keeps_masks = is_shipped(type(transform)) or getattr(transform, "keeps_finder_masks", False)
-    if batch.finder_mask is None or keeps_masks:
+    keeps_masks = getattr(transform, "keeps_finder_masks", False) is True
+    if batch.finder_mask is None or keeps_masks or is_shipped(type(transform)):
         return cast(Batch, transform(batch, seeds))
     result: Batch = transform(replace(batch, finder_mask=None, source_finder_mask=None), seeds)
     if all(getattr(result, key) is getattr(batch, key) for key in ("source", "driving", "target")):
