@@ -9,6 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.data.store.training_masks import has_training_masks
 from registry._compat.members import call_optional, find_method
 from registry.contract import need
 from registry.data.loader import (
@@ -100,14 +101,13 @@ def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torc
     if not is_frames(frames):
         return
     findings = frames.findings()
-    # Masks by motion lack whatever rests, which the features' own foreground has.
-    if all(finding.get("rough_masks", True) for finding in findings):
+    if not any(map(has_training_masks, findings)):
         return
     clips = zip(frames.clip_ranges(), findings)
-    places = [(i, finding.get("rough_masks", True)) for (_, clip), finding in clips for i in clip]
+    places = [(i, has_training_masks(finding)) for (_, clip), finding in clips for i in clip]
     places = [places[i] for i in training_subset(len(places), cache.train_size, NUM_FIT_IMAGES)]
     chosen = [index for index, _ in places]
-    num_masks = sum(not rough and frames.subject_mask(i) is not None for i, rough in places)
+    num_masks = sum(usable and frames.subject_mask(i) is not None for i, usable in places)
     if num_masks >= MIN_MASKED_SHARE * len(chosen):
         for part in encoder.modules():
             if learn_masks := find_method(part, "learn_masks", 1):
