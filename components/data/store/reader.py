@@ -92,7 +92,8 @@ class FrameStore:
 
     Args:
         root: the folder.
-        image_size: side, or (height, width), to which `image` stretches the stored squares.
+        image_size: side, or (height, width), to which `image` stretches the stored squares; 0
+            keeps their size.
         split: keep the clips of this split, or of these; all if None.
         include: keep clips whose name matches one of these patterns, or all.
         exclude: drop clips whose name matches one of these patterns.
@@ -346,7 +347,7 @@ class FrameStore:
         number = int(self._clips["first"][clip]) + t
         if number not in self._image_cache:
             image = self._decode(clip, t)
-            if image.shape[:2] != as_pair(self.image_size):
+            if self.image_size and image.shape[:2] != as_pair(self.image_size):
                 image = fit_image(image, self.image_size)[0]
             if not self._fits_cache:
                 return image
