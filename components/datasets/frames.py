@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from collections import OrderedDict
 from functools import cached_property, partial
+from itertools import compress
 from pathlib import Path
 from typing import Any, Literal
 
@@ -151,10 +152,8 @@ class Frames:
             long_clips = np.flatnonzero(self._clips.lengths >= min_frames)
             self.skipped_clips: list[str] = []
             if len(long_clips) < len(self._clips.lengths):
-                short_clips = np.flatnonzero(self._clips.lengths < min_frames)
-                self.skipped_clips = [
-                    self._clips.name(clip) for clip in short_clips[:1000].tolist()
-                ]
+                is_short = self._clips.lengths < min_frames
+                self.skipped_clips = list(compress(self._clips.names(), is_short))
                 if not len(long_clips):
                     raise ValueError(
                         f"datasets/frames: no clip of '{root}' has two frames, which a pair needs. "
@@ -252,6 +251,10 @@ class Frames:
     def describe_framing(self) -> Framing:
         """Return how its frames are made from the files, which a trained model records."""
         return self._clips.describe_framing()
+
+    def frame_source(self) -> FrameStore | FileFrames:
+        """Return what reads its clips, and knows their files and crops."""
+        return self._clips
 
     def __len__(self) -> int:
         if self._labelled is not None:

@@ -3,23 +3,32 @@
 from __future__ import annotations
 
 import warnings
+from dataclasses import replace
+from itertools import chain
 from pathlib import Path
+from typing import get_args
 
 import numpy as np
 
-from components.data.formats.detect_format import read_labels
+from components.data.formats.detect_format import read_poses
 from components.data.formats.infer_limbs import infer_limbs
-from components.data.formats.labels import MISSING, Labels, keypoint_indices
+from components.data.formats.labels import Labels, keypoint_indices
+from components.data.formats.mediapipe import name_body_landmarks
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
-from components.data.store.reader import is_prepared, prepare_hint, read_prepared
-from components.ops.flips import flip_order
-from components.ops.pixel_coordinates import from_pixel
+from components.data.poses.placement import MAX_COORDINATE, Placement, RandomBox
+from components.data.poses.reframing import measure_geometry
+from components.data.poses.selection import select_poses
+from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
+from components.data.poses.units import Units, describe_guess, guess_units
+from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
+from components.datasets.frames import Frames
+from components.ops.flip_order import flip_order
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
-MAX_COORDINATE = 0.95  # a pose placed with fit="box" stays in [-MAX_COORDINATE, MAX_COORDINATE]
+__all__ = ["MAX_COORDINATE", "Poses"]
 
 
 @DATASETS.register_module("datasets/poses")
@@ -28,7 +37,8 @@ class Poses:
 
     Args:
         source: set made by `keypoint-zoo prepare`; or an annotation file: COCO, a table, .pts (also
-            a folder of them), DeepLabCut, SLEAP or imglab.
+            a folder of them), DeepLabCut, SLEAP, imglab or OpenPose. Several make one prior: give a
+            list, their folder, or a pattern such as "poses/*.csv".
         split: use this split of a prepared set, such as "prior".
         midpoints: keypoints to add, each (name, first, second): ("neck", "left_shoulder",
             "right_shoulder").
@@ -57,9 +67,16 @@ class Poses:
             from the poses if it has none. Empty `flip_pairs` then follow from the names.
         mirror: also use the mirror image of each pose, if there are `flip_pairs` and the mean pose
             is about symmetric. That of animals that all face one way is not.
+        units: "pixels"; "fractions", "percent" or "normalized", which span an image from 0 to 1, 0
+            to 100 or -1 to 1; or "world" for any others, which implies fit="box". "auto" tells
+            pixels, fractions and the world apart in each file.
+        y_up: y grows upwards in the source.
+        min_score: leave out the poses in which a keypoint has a lower score or visibility.
+        reframe: a run pads and crops the poses as it does the frames of `data.train`.
 
     Attributes:
         is_mirrored: whether the mirror images have been added.
+        dropped: the number of poses that are left out as incomplete or unsure.
 
     Raises:
         FileNotFoundError: the source does not exist.
@@ -71,11 +88,14 @@ class Poses:
     """
 
     is_mirrored = False
+    _placement: Placement | None = None
+    _remarks: tuple[str, ...] = ()
+    _reframes = _has_crops = False
 
     def __init__(
         self,
         *,
-        source: str,
+        source: str | tuple[str, ...],
         split: str | tuple[str, ...] | None = None,
         midpoints: tuple[tuple[str, str | int, str | int], ...] = (),
         select: tuple[str | int, ...] = (),
@@ -92,70 +112,102 @@ class Poses:
         image_size: ImageSize | None = None,
         skeleton: str | None = None,
         mirror: bool = False,
+        units: Units = "auto",
+        y_up: bool = False,
+        min_score: float = 0.3,
+        reframe: bool = True,
     ) -> None:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
-        labels = self._read(source, split)
-        self.source_files = [Path(source)] if Path(source).is_file() else []
+        if units not in get_args(Units):
+            raise ValueError(f"datasets/poses: units={units!r} must be one of {get_args(Units)}.")
+        if size is not None and min(size) <= 0:
+            raise ValueError(f"datasets/poses: size={size} must be a width and a height above 0.")
+        sources = list(source) if isinstance(source, (tuple, list)) else [source]
+        if not sources:
+            raise ValueError("datasets/poses: source is empty. Name a file or a folder of poses.")
+        source = ", ".join(map(str, sources))
+        stated_limbs = _read_limbs(None if edges else skeleton, sources[0])
+        mentioned = {*chain(select, torso, *midpoints, *edges, *flip_pairs, *stated_limbs or ())}
+        remarks: list[str] = []
+        labels, pose_units = self._read_sources(sources, split, units, mentioned, remarks)
 
-        names, xy, annotated = labels.names, labels.xy, labels.visible > MISSING
-        for name, *ends in midpoints:
-            a, b = keypoint_indices(names, ends)
-            names = (*names, name)
-            xy = np.concatenate([xy, (xy[:, [a]] + xy[:, [b]]) / 2], axis=1)
-            annotated = np.concatenate([annotated, annotated[:, [a]] & annotated[:, [b]]], axis=1)
+        names, xy, scores = _add_midpoints(labels, midpoints)
         selected = list(keypoint_indices(names, select or names))
-        complete: Array = np.all(annotated[:, selected], axis=1)
-        self.dropped = int((~complete).sum())  # poses with a missing keypoint
-        if not complete.any():
-            raise ValueError(
-                f"datasets/poses: no pose of {len(complete)} in '{source}' has all "
-                "keypoints. Leave some out with select=."
-            )
         self.keypoint_names = tuple(names[j] for j in selected)
-        limbs = edges or (() if select else labels.edges)
-        self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in limbs)
-        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
+        is_used, reasons = select_poses(
+            xy[:, selected], scores[:, selected], self.keypoint_names, min_score, source
+        )
+        self.dropped = int((~is_used).sum())
+        xy, pose_units = xy[is_used][:, selected], pose_units[is_used]
 
-        xy = xy[complete][:, selected]
+        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
         if skeleton is not None:
             self.flip_pairs = self.flip_pairs or flip_pairs_from_names(self.keypoint_names)
+        limbs = edges or (() if select else labels.edges)
         if skeleton is not None and not edges:
-            stated = _read_limbs(skeleton, source, labels, names)
-            kept = [limb for limb in stated if set(limb) <= set(self.keypoint_names)]
-            self.edges = tuple(keypoint_indices(self.keypoint_names, limb) for limb in kept)
-            if skeleton == "auto" and not self.edges:
-                self.edges = infer_limbs(xy, self.flip_pairs)
+            if stated_limbs is None:
+                stated_limbs = named_edges(labels.names, labels.edges)
+            elif skeleton != "auto":
+                _check_limbs(stated_limbs, names, skeleton, source)
+            limbs = tuple(limb for limb in stated_limbs if set(limb) <= set(self.keypoint_names))
+        self.edges = tuple(keypoint_indices(self.keypoint_names, limb) for limb in limbs)
+        if skeleton == "auto" and not self.edges:
+            self.edges = infer_limbs(xy, self.flip_pairs)
         if facing_camera:
             xy = _face_camera(xy, self.flip_pairs)
-        if fit == "box":
-            reference = list(keypoint_indices(self.keypoint_names, torso)) or list(
-                range(len(selected))
+
+        sizes = labels.sizes[labels.frame_ids[is_used]]
+        if size is not None:
+            sizes = np.broadcast_to(size, sizes.shape)
+        box = None
+        if fit == "box" or "world" in pose_units:
+            reference = list(keypoint_indices(self.keypoint_names, torso) or range(len(selected)))
+            aspect = aspect_of(image_size or 1)
+            box = RandomBox(reference, box_height, center, box_shift, seed, aspect)
+        elif not sizes[pose_units == "pixels"].all():
+            raise ValueError(
+                f"datasets/poses: '{source}' does not contain the size of its images. "
+                "Set size=(width, height), or use fit='box'."
             )
-            rng = np.random.default_rng(seed)
-            self._poses = _place_randomly(
-                xy,
-                reference,
-                box_height,
-                np.array(center),
-                box_shift,
-                rng,
-                aspect_of(image_size or 1),
-            )
-        else:
-            sizes = labels.sizes[labels.frame_ids[complete]] if size is None else np.array([size])
-            if not sizes.all():
-                raise ValueError(
-                    f"datasets/poses: '{source}' does not contain the size of its images. "
-                    "Set size=(width, height), or use fit='box'."
-                )
-            self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
+        if units == "auto":
+            remarks += describe_guess(pose_units, sizes, needs_places=fit == "image")
+        self._remarks = (*remarks, *reasons)
+        self._reframes = reframe
+        self._placement = Placement(xy, pose_units, sizes, y_up, box)
+        self._poses = self._placement.poses
         if mirror and self.flip_pairs:
-            order = flip_order(len(selected), self.flip_pairs)
-            mirrored = self._poses[:, order] * np.array((-1, 1), np.float32)
-            self.is_mirrored = _have_similar_mean(self._poses, mirrored)
-            if self.is_mirrored:
-                self._poses = np.concatenate((self._poses, mirrored))
+            self.is_mirrored = _have_similar_mean(
+                self._poses, _mirror(self._poses, self.flip_pairs)
+            )
+        self._use_placement(self._placement)
+
+    def _read_sources(
+        self,
+        sources: list[str],
+        split: str | tuple[str, ...] | None,
+        units: Units,
+        mentioned: set[str | int],
+        remarks: list[str],
+    ) -> tuple[Labels, Array]:
+        """Return the poses of all files, and the units (N,) of each.
+
+        Numbered keypoints keep their names if one of these is ``mentioned`` by an argument.
+        """
+        files = find_pose_files(sources, remarks)
+        self.source_files = [file for file in files if file.is_file()]
+        self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
+        parts, pose_units = {}, []
+        for file, labels in read_pose_files(files, lambda file: self._read(file, split), remarks):
+            own_units = units
+            if units == "auto":
+                own_units = "pixels" if self._has_crops else guess_units(labels.xy)
+            pose_units += [own_units] * len(labels)
+            parts[file] = labels
+            if mentioned.isdisjoint(labels.names) and (named := name_body_landmarks(labels)):
+                parts[file] = named
+                remarks.append("note: the 33 numbered keypoints are taken for MediaPipe's body")
+        return join_poses(parts, remarks), np.array(pose_units)
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
         if hint := "" if Path(source).exists() else prepare_hint(source):
@@ -164,10 +216,54 @@ class Poses:
             return read_prepared(source, split)
         if split:
             raise ValueError(f"datasets/poses: split={split!r} needs a prepared set.")
-        labels = read_labels(source).without_boxes()
+        labels = read_poses(source).without_boxes()
         for note in labels.notes:
             warnings.warn(f"datasets/poses: {note}", stacklevel=3)
         return labels
+
+    def _use_placement(self, placement: Placement) -> None:
+        self._placement, self._poses = placement, placement.poses
+        if self.is_mirrored:
+            self._poses = np.concatenate((self._poses, _mirror(self._poses, self.flip_pairs)))
+
+    def match_frames(self, frames: object, learned_by: str = "") -> None:
+        """Pad and crop the poses as a ``datasets/frames`` does its images; others are ignored.
+
+        Args:
+            frames: the dataset that a run trains on.
+            learned_by: an init config that has learned the poses as they are. They then stay so,
+                and `list_remarks` warns if they do not match.
+        """
+        if self._placement is None or not self._reframes or type(frames) is not Frames:
+            return
+        geometry = measure_geometry(frames.frame_source(), frames.image_size)
+        if geometry is None:
+            return
+        if self._has_crops and geometry.crop_scale is not None:
+            return
+        placement = replace(self._placement, frames=geometry)
+        if learned_by and placement.is_reframed:
+            self._remarks += (
+                "warning: the frames of data.train are padded or cropped, but the poses are not, "
+                f"since {learned_by} learns them without frames. If they differ in training.png, "
+                "prepare the poses as you did the frames, or set data.prior.fit=box.",
+            )
+        else:
+            self._use_placement(placement)
+
+    def get_placement(self) -> Placement | None:
+        """Return the poses without mirror images, and how they were placed, if that is known."""
+        return self._placement
+
+    def list_remarks(self) -> list[str]:
+        """Return lines for the user on what was left out, guessed or changed."""
+        lines = list(dict.fromkeys(self._remarks))
+        if self._placement is not None and self._placement.is_reframed:
+            lines.append(
+                "data.prior: the poses are padded or cropped like the frames of data.train; "
+                "training.png shows both"
+            )
+        return lines
 
     def __len__(self) -> int:
         return len(self._poses)
@@ -177,22 +273,39 @@ class Poses:
         return self._poses[index].copy()
 
 
-def _read_limbs(
-    skeleton: str, source: str, labels: Labels, names: tuple[str, ...]
-) -> list[tuple[str, str]]:
-    """Return the limbs that a skeleton file or the source states, as pairs of ``names``."""
+def _add_midpoints(
+    labels: Labels, midpoints: tuple[tuple[str, str | int, str | int], ...]
+) -> tuple[tuple[str, ...], Array, Array]:
+    """Return the names, points (N, K, 2) and scores (N, K), with the midpoints last."""
+    names, xy, scores = labels.names, labels.xy, np.asarray(labels.with_scores().scores)
+    for name, *ends in midpoints:
+        a, b = keypoint_indices(names, ends)
+        names = (*names, name)
+        xy = np.concatenate([xy, (xy[:, [a]] + xy[:, [b]]) / 2], axis=1)
+        scores = np.column_stack([scores, np.fmin(scores[:, a], scores[:, b])])
+    return names, xy, scores
+
+
+def _read_limbs(skeleton: str | None, source: str) -> list[tuple[str, str]] | None:
+    """Return the limbs in a skeleton file, or in that of a source; None without such a file."""
     if skeleton == "auto":
         annotated = Path(source, SKELETON_FILE)
-        if annotated.is_file():
-            return read_skeleton(annotated)
-        return named_edges(labels.names, labels.edges)
-    limbs = read_skeleton(Path(skeleton))
+        return read_skeleton(annotated) if annotated.is_file() else None
+    return None if skeleton is None else read_skeleton(Path(skeleton))
+
+
+def _check_limbs(
+    limbs: list[tuple[str, str]], names: tuple[str, ...], skeleton: str, source: str
+) -> None:
     if unknown := [name for limb in limbs for name in limb if name not in names]:
         raise ValueError(
             f"datasets/poses: '{skeleton}' names {unknown[0]!r}, which is no keypoint of "
             f"'{source}'. Use these names: {', '.join(names)}."
         )
-    return limbs
+
+
+def _mirror(poses: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:
+    return poses[:, flip_order(poses.shape[1], flip_pairs)] * np.array((-1, 1), np.float32)
 
 
 def _have_similar_mean(poses: Array, others: Array) -> bool:
@@ -211,37 +324,3 @@ def _face_camera(xy: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:
     weights = 1 / np.square(offsets).mean(axis=0).clip(1e-12)
     is_behind = (offsets * weights).sum(axis=1) < 0
     return np.where(is_behind[:, None, None], xy[:, flip_order(xy.shape[1], flip_pairs)], xy)
-
-
-def _place_randomly(
-    xy: Array,
-    reference: list[int],
-    box_height: tuple[float, float],
-    center: Array,
-    box_shift: float,
-    rng: np.random.Generator,
-    aspect: float = 1.0,
-) -> Array:
-    """Give the `reference` points of poses (N, K, 2) a random length, centred near `center`."""
-    low, high = xy.min(axis=1, keepdims=True), xy.max(axis=1, keepdims=True)
-    reference_xy = xy[:, reference]
-    ref_low, ref_high = (
-        reference_xy.min(axis=1, keepdims=True),
-        reference_xy.max(axis=1, keepdims=True),
-    )
-    ref_length = (
-        np.linalg.norm(ref_high - ref_low, axis=-1)
-        if len(reference) == 2
-        else (ref_high - ref_low)[..., 1]
-    )
-    target_length = 2 * rng.uniform(*box_height, (len(xy), 1))
-    sides = np.array((aspect, 1), xy.dtype)  # of the image, in units of its height
-    extent = (high - low) / sides
-    max_scale = 2 * MAX_COORDINATE / np.maximum(extent.max(axis=-1), 1e-6)
-    scale = np.minimum(target_length / np.maximum(ref_length, 1e-6), max_scale)[..., None]
-    placed = scale * (xy - (ref_low + ref_high) / 2) / sides + center
-    placed += rng.uniform(-box_shift, box_shift, (len(xy), 1, 2))
-    # push poses that extend beyond the image back inside
-    low, high = placed.min(axis=1, keepdims=True), placed.max(axis=1, keepdims=True)
-    placed += np.maximum(-MAX_COORDINATE - low, 0) - np.maximum(high - MAX_COORDINATE, 0)
-    return placed.astype(np.float32)

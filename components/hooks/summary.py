@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Iterator
 from typing import Any
@@ -12,14 +11,16 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
+from components.steps.clip_checks import check_clips
+from components.steps.data_summary import describe_left_out, describe_split
 from components.steps.moving_camera import describe_subtraction
+from components.steps.prior_checks import check_prior
 from components.steps.rendering import as_renders
 from components.steps.schedule_notes import describe_early_end, describe_scheduler_end
 from components.steps.verdict import judge_landmarks
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
-from registry import framing
 from registry._compat.import_paths import keep_old_names
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
@@ -32,7 +33,7 @@ from registry.runtime.progress import progress_bar, write_line
 from registry.training.lr_schedule import lr_factor
 from registry.training.optimizer import get_optimizer_config
 
-RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
+SPLITS = ("train", "prior", "fit", "val", "test")
 
 
 @HOOKS.register_module("hooks/summary")
@@ -44,6 +45,19 @@ class Summary(Hook):  # type: ignore[misc]
 
     Source: none
     """
+
+    @keep_rng_state()
+    def check_data(self, job: Any) -> None:
+        """Say what is left out of the data and why, and warn of data that do not suit the run."""
+        datasets = job.datasets
+        lines: list[str] = []
+        for name in describe_data(job):
+            lines += describe_left_out(datasets(name), name)
+        job.data_warnings = list(check_prior(job.module.pipeline, datasets))
+        if not job.data.annotated:  # labels hold whatever the shape and the order of the frames
+            job.data_warnings += check_clips(datasets("train"))
+        for line in (*lines, *job.data_warnings):
+            job.progress.say(line)
 
     @keep_rng_state()
     def before_train(self, runner: Any) -> None:
@@ -88,7 +102,8 @@ class Summary(Hook):  # type: ignore[misc]
             job.progress.log(line)
         scores = summarize_results(job.rows) if job.rows else pixel_error
         scores = [line for line in scores if line not in job.left_out]  # these follow
-        lines = [done, "", *scores, *describe_skipped_scores(job), *verdict, ""]
+        lines = [done, "", *scores, *describe_skipped_scores(job), *verdict]
+        lines += [*job.data_warnings, ""]
         if picture := next((name for name in (*images, "curve.png") if name in files), None):
             lines.append(f"look at {job.work_dir / picture}: {files[picture]}")
         return "\n".join([*lines, *suggest_commands(job)])
@@ -125,11 +140,7 @@ def _choose_drawn_split(pipeline: Any, datasets: Any) -> str | None:
 def summarize_setup(job: Any, start: int) -> Iterator[str]:
     """Yield the lines printed at the start of a run: what is trained on what, and the warnings."""
     settings = job.settings
-    data = []
-    if (dataset := job.datasets("train")) is not None:
-        data.append(describe_dataset(job.data.train, dataset))
-    if (prior := job.datasets("prior")) is not None:
-        data.append(f"{len(prior)} poses")
+    data = [text for name, text in describe_data(job).items() if name in ("train", "prior")]
     span = f"from iteration {start} to {settings.iterations}"
     if not start:
         span = f"for {settings.iterations} iterations"
@@ -143,6 +154,14 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     yield from describe_schedule_notes(job)
     if job.left_out:  # scores that the config asks for: it is not too late to supply their data
         yield from describe_skipped_scores(job)
+
+
+def describe_data(job: Any) -> dict[str, str]:
+    """Return what a run uses of each dataset, as it was before the pipeline replaced any."""
+    if not job.data_descriptions:
+        names = [name for name in SPLITS if job.datasets(name) is not None]
+        job.data_descriptions = {name: describe_split(job.datasets, name) for name in names}
+    return dict(job.data_descriptions)
 
 
 def describe_device(pipeline: Any) -> str:
@@ -163,13 +182,7 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
         f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, "
         f"{describe_peak_memory()} so far"
     )
-    for name in ("train", "prior", "fit", "val", "test"):
-        if (dataset := job.datasets(name)) is not None:
-            node = getattr(job.data, name)
-            description = (
-                f"{len(dataset)} poses" if name == "prior" else describe_dataset(node, dataset)
-            )
-            yield f"data.{name}: {description}"
+    yield from (f"data.{name}: {text}" for name, text in describe_data(job).items())
     yield f"iterations {start} to {settings.iterations}, {settings.batch_size} items each"
     yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
     yield from describe_schedule_notes(job)
@@ -192,28 +205,6 @@ def describe_skipped_scores(job: Any) -> list[str]:
         [] if job.scored else ["no scores: the config has no evaluate section"]
     )
     return [f"left out: {note}" for note in notes]
-
-
-def describe_dataset(node: Any, dataset: Any) -> str:
-    """Return the size of a dataset, and how its images are fitted to those of the model."""
-    while hasattr(dataset, "frame_dataset"):
-        dataset, node = dataset.frame_dataset, node.get("frame_dataset", {})
-    if not hasattr(dataset, "clip_ranges"):
-        return f"{len(dataset)} items"
-    clips = len(dataset.clip_ranges())
-    text = f"{clips} clip{'s' if clips != 1 else ''}, {len(dataset)} frames"
-    if not hasattr(dataset, "size"):
-        return text
-    width, height = (round(float(side)) for side in dataset.size(0))
-    rows, columns = dataset.image(0).shape[:2]
-    arguments = inspect.signature(type(dataset)).parameters
-    fit = node.get("fit", arguments["fit"].default if "fit" in arguments else "stretch")
-    fit = framing.describe_dataset(dataset).get("fit", fit)  # a prepared set has its own
-    if (width, height) == (columns, rows):
-        return f"{text}, {columns} x {rows}"
-    keeps_shape = width * rows == height * columns
-    resizing = "resized" if keeps_shape and fit == "stretch" else RESIZE_DESCRIPTIONS[fit]
-    return f"{text}, {width} x {height} to {columns} x {rows}, {resizing}"
 
 
 def describe_lr_schedule(settings: Any) -> str:

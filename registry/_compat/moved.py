@@ -347,7 +347,9 @@ RENAMED = {
     "components.hooks.summary": {
         "banner": "describe_setup",
         "left_out": "describe_skipped_scores",
-        "contents": "describe_dataset",
+        "contents": "components.steps.data_summary:describe_dataset",
+        "describe_dataset": "components.steps.data_summary:describe_dataset",
+        "RESIZE_DESCRIPTIONS": "components.steps.data_summary:RESIZE_DESCRIPTIONS",
         "rates": "describe_lr_schedule",
         "memory": "describe_peak_memory",
         "reached": "describe_pixel_error",

@@ -46,6 +46,20 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
     return record
 
 
+def match_prior_to_frames(cfg: Mapping[str, Any], datasets: LazyDatasets) -> None:
+    """Let a built-in prior pad and crop its poses like the frames of ``data.train``."""
+    prior, frames = datasets("prior"), datasets("train")
+    # a user's wrapper may crop the frames in its own way
+    while is_shipped(type(frames)) and hasattr(frames, "frame_dataset"):
+        frames = frames.frame_dataset
+    if is_shipped(type(prior)) and hasattr(prior, "match_frames"):
+        sections = {name: init.get("data", {}) for name, init in cfg.get("origins", {}).items()}
+        regressors = (
+            n for n, data in sections.items() if data.get("prior") and not data.get("train")
+        )
+        prior.match_frames(frames, learned_by=next(regressors, ""))
+
+
 def measure_size(dataset: Any) -> Framing:
     """Return the ``image_size`` of a dataset's first item; nothing if that has no image."""
     batch = to_batch(collate([sample_fixed(dataset, 0)]), torch.device("cpu"))

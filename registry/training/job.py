@@ -19,7 +19,7 @@ from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets
-from registry.data.record_framing import record_framing
+from registry.data.record_framing import match_prior_to_frames, record_framing
 from registry.data.sample_images import sample_images
 from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
@@ -68,6 +68,8 @@ class Job:
         scored: whether any metric has data to be computed on.
         init_notes: lines on what gets no weights from ``train.init``, and on the precisions.
         warnings: those of the trial step, for the log.
+        data_descriptions: what it uses of each dataset, in words.
+        data_warnings: those on data that do not suit the run, which its summary repeats.
         lr_change_note: a line on how resuming changes the learning rate, if it does.
         progress: the hook that logs and prints progress.
         dashboards: the visualisation backends, which get losses, scores and panels.
@@ -84,6 +86,8 @@ class Job:
     rows: Sequence[dict[str, Any]] = ()
     init_notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    data_descriptions: Mapping[str, str] = {}
+    data_warnings: Sequence[str] = ()
     summary: str = ""
     iteration = 0
     sharded = False
@@ -129,6 +133,7 @@ class Job:
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         self.framing = record_framing(cfg, self.datasets("train"))
+        match_prior_to_frames(cfg, self.datasets)
         self.datasets("val")
         show_status("building the model ...")
         torch.manual_seed(self.settings.seed)

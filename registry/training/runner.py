@@ -236,8 +236,9 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     has_checkpoint = (work_dir / "last.pth").is_file()
     inputs = check_training_data(job.datasets, work_dir, stage.command)
     optimizer = _prepare_module(job)
+    summary = build({"type": "hooks/summary"}, "train")
     hooks = [
-        build({"type": "hooks/summary"}, "train"),  # first: its lines come before the bar
+        summary,  # first: its lines come before the bar
         job.progress,
         build({"type": "hooks/panels", "every": settings.panels_every}, "train"),
         build({"type": "hooks/validation", "every": settings.evaluate_every}, "train"),
@@ -248,6 +249,7 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
             atomic.find_stale_files(run_dir, remove=True)
         for message in stage.messages:
             job.progress.log(message)
+        summary.check_data(job)  # before the features, which can take longer than training
     train_dataset = job.datasets("train")
     with use_feature_cache(job.feature_cache):
         prepare_training_data(job, rank, world_size)

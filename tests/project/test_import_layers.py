@@ -96,6 +96,7 @@ ROWS = {
         "subjects",
         "sources",
         "store",
+        "poses",
         "generated",
         "rodents",
         "figure_rendering",

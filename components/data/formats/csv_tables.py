@@ -41,7 +41,7 @@ from components.data.media.files import VIDEO_SUFFIXES, natural_sort_key
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array, PathLike
 
-__all__ = ["escape_cell", "read_rows", "read_table", "unescape_cell", "write_csv"]
+__all__ = ["escape_cell", "parse_table", "read_rows", "read_table", "unescape_cell", "write_csv"]
 
 
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
@@ -107,7 +107,11 @@ def read_table(path: PathLike, is_result: bool = False) -> Labels:
         ValueError: the file is empty or too large, fits none of these layouts, or has a cell that
             is ambiguous or no number, or half a point; the message gives row and column.
     """
-    table = open_table(path, is_result)
+    return parse_table(open_table(path, is_result))
+
+
+def parse_table(table: Table) -> Labels:
+    """Read the rows of a table that has been opened; see `read_table`."""
     titles = table.header[0][1]
     if len(table.header) > 1 or first_key(titles) == "scorer":
         labels = convert_table(table)
@@ -116,7 +120,7 @@ def read_table(path: PathLike, is_result: bool = False) -> Labels:
     else:
         labels = _read_wide(table)
     if not table.row_numbers:
-        raise ValueError(f"'{path}' has no rows below the header.")
+        raise ValueError(f"'{table.path}' has no rows below the header.")
     return labels
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from components.data.formats.coco import read_coco
@@ -16,6 +18,7 @@ from components.data.formats.labels import Labels
 from components.data.formats.npz import read_npz
 from components.data.formats.nwb import read_nwb
 from components.data.formats.penn_300w import read_pts
+from components.data.formats.pose_tables import read_pose_table
 from components.data.formats.sleap import is_analysis_file, read_sleap
 from components.data.formats.stand_ins import hide_stand_ins
 from components.data.formats.text import read_text
@@ -43,7 +46,17 @@ def read_labels(
         FileNotFoundError: the file does not exist.
         ValueError: it is empty, damaged, of another format, or exceeds a size limit.
     """
-    labels = hide_stand_ins(_read(path, is_result or predictions, is_result), path, is_result)
+    read_csv = partial(read_table, is_result=is_result)
+    return _clean(_read(path, is_result or predictions, is_result, read_csv), path, is_result)
+
+
+def read_poses(path: str | os.PathLike[str]) -> Labels:
+    """Read a file as `read_labels` does, but a table need not name images; see `pose_tables`."""
+    return _clean(_read(path, None, False, read_pose_table), path, False)
+
+
+def _clean(labels: Labels, path: str | os.PathLike[str], is_result: bool) -> Labels:
+    labels = hide_stand_ins(labels, path, is_result)
     labels = labels if is_result else labels.without_filled()
     if not (labels.names if is_result else labels.has_points.any()):
         raise ValueError(
@@ -53,7 +66,12 @@ def read_labels(
     return labels
 
 
-def _read(path: str | os.PathLike[str], predictions: bool | None, is_result: bool) -> Labels:
+def _read(
+    path: str | os.PathLike[str],
+    predictions: bool | None,
+    is_result: bool,
+    read_csv: Callable[[str], Labels],
+) -> Labels:
     if Path(path).suffix.lower() in (".yaml", ".yml") or is_yolo(path):
         return read_yolo(path)
     path = find_export(path)
@@ -68,7 +86,7 @@ def _read(path: str | os.PathLike[str], predictions: bool | None, is_result: boo
         with open_hdf5(path, "HDF5 files") as file:
             is_sleap = is_analysis_file(file) or "videos_json" in file
         return read_sleap(path, predictions) if is_sleap else read_deeplabcut(path, is_result)
-    return read_sleap(path, predictions) if suffix == ".slp" else read_table(path, is_result)
+    return read_sleap(path, predictions) if suffix == ".slp" else read_csv(path)
 
 
 def find_export(path: str | os.PathLike[str]) -> str:

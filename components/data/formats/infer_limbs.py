@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from components.ops.flips import flip_order
+from components.ops.flip_order import flip_order
 from registry.type_aliases import Array
 
 MAX_POSES = 2000

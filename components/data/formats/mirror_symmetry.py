@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 from numpy.typing import NDArray
@@ -15,6 +15,7 @@ MAX_POSES = 20  # the cost is quadratic: every pose is compared with every other
 MAX_MIRRORED_DISTANCE = 1.3  # from the nearest other pose, relative to that of an unmirrored pose
 SIDE_WORDS = ({"left", "right"}, {"l", "r"}, {"a", "b"})
 SIDE_MARKERS = (("left", "right"), ("Left", "Right"), ("L", "R"), ("l_", "r_"), ("_l", "_r"))
+LEFT_MARK = re.compile(r"(?i:left|(?<![a-z])l)|(?<=[a-z])L")
 Pairs = tuple[tuple[int, int], ...]
 
 
@@ -26,15 +27,26 @@ def flip_pairs_from_names(names: Sequence[str]) -> Pairs:
     if len(names) == len(FACE_NAMES):
         return FACE_FLIPS
     pairs: dict[int, int] = {}
-    for index, name in enumerate(names):
-        for left, right in SIDE_MARKERS:
-            other = name.replace(left, right)
-            if other != name and other in names:
-                partner = names.index(other)
-                if not {index, partner} & {*pairs, *pairs.values()}:  # a keypoint has one partner
-                    pairs[index] = partner
-                break
-    return tuple(pairs.items())
+    for find_partners in (_find_by_markers, _find_in_any_case):
+        for index, name in enumerate(names):
+            partner = next(find_partners(name, names), None)
+            # a keypoint has one partner
+            if partner is not None and not {index, partner} & {*pairs, *pairs.values()}:
+                pairs[index] = partner
+    return tuple(sorted(pairs.items()))
+
+
+def _find_by_markers(name: str, names: Sequence[str]) -> Iterator[int]:
+    others = (name.replace(left, right) for left, right in SIDE_MARKERS)
+    return (names.index(other) for other in others if other != name and other in names)
+
+
+def _find_in_any_case(name: str, names: Sequence[str]) -> Iterator[int]:
+    """Yield the names that differ in one mark of the side, as R_ELBOW does from L_ELBOW."""
+    for match in LEFT_MARK.finditer(name):
+        right = "r" if len(match[0]) == 1 else "right"
+        wanted = (name[: match.start()] + right + name[match.end() :]).lower()
+        yield from (index for index, other in enumerate(names) if other.lower() == wanted)
 
 
 def infer_mirroring(

@@ -245,7 +245,7 @@ class Table:
         headers = [pad_row(cells, width)[:width] for _, cells in self.header]
         columns = [(j, dict[str, int](), array("i")) for j in texts]
         values = array("f")
-        for number, cells in self._data_rows():
+        for number, cells in self.data_rows():
             cells += [""] * (width - len(cells))
             if cells[:width] in headers:  # tables that were joined
                 continue
@@ -264,7 +264,7 @@ class Table:
         read = [Column(list(each), np.asarray(ids)).map(unescape_cell) for _, each, ids in columns]
         return read, np.asarray(values).reshape(len(self.row_numbers), len(numbers))
 
-    def _data_rows(self) -> Iterator[Row]:
+    def data_rows(self) -> Iterator[Row]:
         """Yield the body without notes, and without a last row of totals."""
         previous: Row | None = None
         has_images = label_recurs = is_summary = False
@@ -395,9 +395,9 @@ def _header_ending(rows: list[Row]) -> list[Row]:
         return []
     titles = rows[-1][1]
     axes = {axis for _, axis, _ in point_columns(titles)}
-    is_header = {"x", "y"} <= axes or (
-        "keypoint" in (roles := column_roles(titles)) and "x" in roles
-    )
+    roles = column_roles(titles)
+    names_keypoints = any(key.startswith(("keypoint", "landmark", "joint")) for key in roles)
+    is_header = {"x", "y"} <= axes or (names_keypoints and "x" in roles)
     return rows[-1:] if is_header else []
 
 

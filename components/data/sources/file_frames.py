@@ -183,7 +183,7 @@ class FileFrames:
         clips = sample_indices(len(self._clips))
         if self._crop is not None:
             record["crop"] = list(self._crop)
-            size, *other_sizes = {self._original_size(clip, 0) for clip in clips}
+            size, *other_sizes = {self.original_size(clip, 0) for clip in clips}
             if not other_sizes:
                 record["frame_size"] = [int(side) for side in size]
         files = [file for clip in self._clips for file in clip.paths]
@@ -206,7 +206,8 @@ class FileFrames:
             self._cache[frame] = image.copy()
         return image
 
-    def _original_size(self, clip: int, t: int) -> tuple[int, int]:
+    def original_size(self, clip: int, t: int) -> tuple[int, int]:
+        """Return (width, height) of a frame in its file."""
         if (clip, t) not in self._sizes:
             self._sizes[clip, t] = self._clips[clip].size(t)
         return self._sizes[clip, t]
@@ -214,7 +215,7 @@ class FileFrames:
     def size(self, clip: int, t: int) -> Array:
         """Return width and height (2,) float32, in original pixels, of what a frame shows."""
         return fit_size(
-            self._original_size(clip, t), self._fit, self._crop, aspect_of(self._image_size)
+            self.original_size(clip, t), self._fit, self._crop, aspect_of(self._image_size)
         )
 
     def points(self, clip: int, t: int) -> tuple[Array, Array]:
@@ -224,7 +225,7 @@ class FileFrames:
             j = len(self.keypoint_names)
             return np.full((j, 2), np.nan, np.float32), np.zeros(j, bool)
         affine = fit_affine(
-            self._original_size(clip, t), self._fit, self._crop, aspect_of(self._image_size)
+            self.original_size(clip, t), self._fit, self._crop, aspect_of(self._image_size)
         )
         xy = to_normalized(self._labels.xy[row], affine)
         return xy, np.isfinite(xy[:, 0])

@@ -1,0 +1,192 @@
+"""Tables of poses as people collect them with MediaPipe, which has no file format of its own.
+
+They need not name an image, and may have a visibility and a presence in place of a score. Their
+rows get further columns for the pose and its scores, and `csv_tables` then reads them.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from itertools import count
+
+import numpy as np
+
+from components.data.formats.csv_tables import parse_table
+from components.data.formats.labels import Labels
+from components.data.formats.mediapipe import MEDIAPIPE
+from components.data.formats.spreadsheet import (
+    SCORE_TITLES,
+    Row,
+    Table,
+    column_roles,
+    first_key,
+    open_table,
+    pad_row,
+    point_columns,
+    title_key,
+)
+from registry.type_aliases import PathLike
+
+NewColumns = dict[str, Callable[[list[str]], str]]  # by title, what gives the cell of a row
+
+ZERO_SCORE = "1e-9"  # an exact 0 would make the point missing
+_VISIBILITY = ("visibility", "vis", "v", "conf", "c", *SCORE_TITLES)
+_PRESENCE = ("presence", "p")
+_KEYPOINT_TITLES = (
+    *("keypoint", "keypointname", "landmarkname", "jointname", "landmark", "joint"),
+    *(word + end for word in ("landmark", "keypoint", "joint") for end in ("id", "index", "idx")),
+    *("point", "name", "id", "index"),
+)
+_PART_TITLES = ("type", "landmarktype")  # of Holistic, which numbers body, face and hands apart
+_POSE_TITLE = re.compile(r"file|image|path|video|frame|time|individual|track|person|pose|hand|id$")
+_AXIS_FIRST = re.compile(r"(?P<axis>[xy])[\s_.](?P<name>.+)", re.I)
+_AXIS_JOINED = re.compile(r"(?P<name>.*[a-z\d])(?P<axis>[XY])")
+
+
+def read_pose_table(path: PathLike) -> Labels:
+    """Read a wide, long or DeepLabCut table whose images do not matter, in its own units.
+
+    A point's score is the lower of its visibility and its presence. Depth is ignored. In a long
+    table, a new pose begins wherever a keypoint recurs in a frame.
+
+    Raises:
+        FileNotFoundError, ValueError: as `read_table`.
+    """
+    table = open_table(path)
+    titles = table.header[0][1]
+    if len(table.header) > 1 or first_key(titles) == "scorer":
+        return parse_table(table)
+    roles = column_roles(titles)
+    keypoint = next((roles[key] for key in _KEYPOINT_TITLES if key in roles), None)
+    is_long = {"x", "y"} <= roles.keys() and ("keypoint" in roles or not point_columns(titles))
+    if is_long and keypoint is not None:
+        new_titles, columns = _plan_long(titles, keypoint)
+    else:
+        new_titles, columns = _plan_wide(titles)
+    has_visibility = any(title.endswith("score") for title in columns)
+    has_depth = any(re.fullmatch(r"z\d*|.*\d\W?z", key) for key in roles)
+
+    labels = None
+    if not has_visibility:
+        with suppress(ValueError):  # a fault other than in the names of images recurs below
+            labels = parse_table(open_table(path))
+    if labels is None:
+        labels = _without_unset_scores(parse_table(_extend(table, new_titles, columns)))
+    return replace(labels, format=MEDIAPIPE) if has_visibility or has_depth else labels
+
+
+def _plan_wide(titles: Sequence[str]) -> tuple[list[str], NewColumns]:
+    """Return the titles under which a wide table is read, and the columns to add."""
+    roles = column_roles([re.sub(r"[.\-]", "", title) for title in titles])
+    if not any(axis == "x" for _, axis, _ in point_columns(titles)):
+        titles = list(map(_put_axis_last, titles))
+    points = point_columns(titles)
+    if not points:  # the error will quote the titles
+        return list(titles), {}
+    numbers = count()
+    columns: NewColumns = {"id": lambda _: str(next(numbers))}
+    scored = {name.casefold() for name, axis, _ in points if axis == "score"}
+    for name, axis, _ in points:
+        if axis == "x" and name.casefold() not in scored:
+            columns |= _plan_score(f"{name}_score", roles, title_key(re.sub(r"[.\-]", "", name)))
+    return _keep_titles(titles, [column for *_, column in points]), columns
+
+
+def _put_axis_last(title: str) -> str:
+    match = _AXIS_FIRST.fullmatch(title) or _AXIS_JOINED.fullmatch(title)
+    return f"{match['name']}_{match['axis']}" if match else title
+
+
+def _plan_long(titles: Sequence[str], keypoint: int) -> tuple[list[str], NewColumns]:
+    """Return the same for a long table, which names its keypoints in column ``keypoint``."""
+    roles = column_roles(titles)
+    name_columns = [*(roles[key] for key in _PART_TITLES if key in roles), keypoint]
+    pose_columns = {j for key, j in roles.items() if _POSE_TITLE.match(key)} - {keypoint}
+    if len(pose_columns) > 1:  # beside a frame, an id is that of the keypoint or the row
+        pose_columns.discard(roles.get("id", -1))
+    numbers = count()
+    open_poses: dict[tuple[str, ...], tuple[int, set[str]]] = {}
+
+    def name_keypoint(cells: list[str]) -> str:
+        return cells[keypoint] and "_".join(cells[j] for j in name_columns)
+
+    def number_pose(cells: list[str]) -> str:
+        frame = tuple(cells[j] for j in pose_columns)
+        name = name_keypoint(cells)
+        if frame not in open_poses or name in open_poses[frame][1]:
+            open_poses[frame] = next(numbers), set()
+        number, names = open_poses[frame]
+        names.add(name)
+        return str(number)
+
+    kept = [j for j, title in enumerate(titles) if title_key(title) in ("x", "y", *SCORE_TITLES)]
+    new_titles = _keep_titles(titles, kept)
+    columns: NewColumns = {"id": number_pose}
+    if len(name_columns) > 1:
+        columns["keypoint"] = name_keypoint
+    else:
+        new_titles[keypoint] = "keypoint"
+    if roles.keys().isdisjoint(SCORE_TITLES):
+        columns |= _plan_score("score", roles, "")
+    return new_titles, columns
+
+
+def _keep_titles(titles: Sequence[str], columns: Sequence[int]) -> list[str]:
+    """Empty the titles of all but these columns, the size of the images, and filled gaps."""
+    kept = set(columns)
+    keys = map(title_key, titles)
+    kept |= {j for j, key in enumerate(keys) if re.fullmatch("width|height|.*filled", key)}
+    return [title if j in kept else "" for j, title in enumerate(titles)]
+
+
+def _plan_score(title: str, roles: dict[str, int], name: str) -> NewColumns:
+    """Return the column with a keypoint's score, if it has a visibility or a presence."""
+    columns = []
+    for words in (_VISIBILITY, _PRESENCE):
+        keys = (key for word in words for key in (name + word, word + name))
+        columns += [roles[key] for key in keys if key in roles][:1]
+    return {title: partial(_choose_score, columns)} if columns else {}
+
+
+def _choose_score(columns: Sequence[int], cells: list[str]) -> str:
+    """Return the lowest of some cells; 0 counts only in the first, as presence is often unset."""
+    values = {cells[j]: _to_number(cells[j]) for j in columns}
+    if values[cells[columns[0]]] <= 0:
+        return ZERO_SCORE
+    stated = [cell for cell, value in values.items() if value > 0]
+    return min(stated, key=values.__getitem__, default="")
+
+
+def _to_number(cell: str) -> float:
+    try:
+        return float(cell.lstrip("'").replace(",", "."))
+    except ValueError:
+        return math.nan
+
+
+def _extend(table: Table, titles: list[str], columns: NewColumns) -> Table:
+    """Return the table with other titles and further columns; its cells keep their places."""
+    header_row, old_titles = table.header[0]
+    width = len(old_titles)
+
+    def iter_rows() -> Iterator[Row]:
+        for number, cells in table.data_rows():
+            cells = pad_row(cells, width)
+            if cells[:width] != old_titles:  # tables that were joined
+                added = [compute(cells) for compute in columns.values()]
+                yield number, [*cells[:width], *added, *cells[width:]]
+
+    return Table(table.path, table.separator, [(header_row, [*titles, *columns])], iter_rows())
+
+
+def _without_unset_scores(labels: Labels) -> Labels:
+    """Forget scores that are always 0, as MediaPipe leaves those of hands and faces."""
+    if labels.scores is None:
+        return labels
+    is_set = (labels.scores > np.float32(ZERO_SCORE)).any(axis=0)
+    return replace(labels, scores=np.where(is_set, labels.scores, np.nan))

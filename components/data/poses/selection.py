@@ -1,0 +1,91 @@
+"""Choose the poses that are complete and sure, and say why the others are left out."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import compress
+
+import numpy as np
+
+from registry.runtime import shell
+from registry.type_aliases import Array
+
+MAX_UNSURE_SHARE = 0.9  # a keypoint that is unsure more often would leave next to no pose
+MIN_KEPT_SHARE = 0.5  # of the poses; below it, fewer keypoints are suggested
+MIN_PERCENT_SCORE = 10  # scores that go beyond it are percentages
+MAX_NAMED = 3
+
+
+def select_poses(
+    xy: Array, scores: Array, names: Sequence[str], min_score: float, source: str
+) -> tuple[Array, list[str]]:
+    """Return which poses to use (N,) bool, and lines for the user on the others.
+
+    Low scores never leave a prior empty; it gets a warning instead.
+
+    Args:
+        xy: (N, K, 2), NaN where missing.
+        scores: (N, K) from 0 to 1 or in percent; NaN where not stated.
+        names: of the K keypoints.
+        min_score: a keypoint with a lower score is unsure.
+        source: for the error message.
+
+    Raises:
+        ValueError: no pose is complete.
+    """
+    is_missing = np.isnan(xy[..., 0])
+    threshold = 100 * min_score if (scores > MIN_PERCENT_SCORE).any() else min_score
+    is_unsure = (scores < threshold) & ~is_missing
+    advice = _suggest_keypoints(is_missing | is_unsure, names)
+    is_complete: Array = ~np.any(is_missing, axis=1)
+    if not is_complete.any():
+        raise ValueError(
+            f"datasets/poses: no pose of {len(xy)} in '{source}' has all keypoints; most often "
+            f"they lack {_name_commonest(is_missing, names)}. "
+            + (advice or "Leave some out with select=.")
+        )
+
+    is_unsure &= is_complete[:, None]
+    is_exempt = is_unsure[is_complete].mean(axis=0) > MAX_UNSURE_SHARE
+    if (is_unsure & ~is_exempt)[is_complete].any(axis=1).all():
+        is_exempt = is_unsure.any(axis=0)
+    is_refused = is_unsure & ~is_exempt
+    low_score = f"a score below data.prior.min_score={min_score:g}"
+    reasons = {"lack a keypoint": is_missing, f"have {low_score}": is_refused}
+    lines = [
+        f"left out: {faults.any(axis=1).sum()} of the {len(xy)} poses, which {reason}: "
+        + _name_commonest(faults, names)
+        for reason, faults in reasons.items()
+        if faults.any()
+    ]
+    if is_exempt.any():
+        lines.append(
+            f"warning: nearly all poses have {low_score}, so these unsure keypoints are used as "
+            f"they are: {_name_commonest(is_unsure & is_exempt, names)}. {advice}".rstrip()
+        )
+    elif advice:
+        lines.append(f"warning: most poses are incomplete or unsure. {advice}")
+    return is_complete & ~is_refused.any(axis=1), lines
+
+
+def _name_commonest(faults: Array, names: Sequence[str]) -> str:
+    counts = faults.sum(axis=0)
+    order = np.argsort(-counts, kind="stable")[: np.count_nonzero(counts)]
+    text = ", ".join(f"{names[k]} in {counts[k]}" for k in order[:MAX_NAMED])
+    return text + f" and {len(order) - MAX_NAMED} more keypoints" * (len(order) > MAX_NAMED)
+
+
+def _suggest_keypoints(faults: Array, names: Sequence[str]) -> str:
+    """Return the option that leaves out the keypoints with most faults (N, K), if it is needed."""
+    is_kept = np.ones(len(names), bool)
+    for worst in np.argsort(-faults.sum(axis=0), kind="stable")[:-1]:
+        count = int((~faults[:, is_kept].any(axis=1)).sum())
+        if count >= MIN_KEPT_SHARE * len(faults):
+            # an unquoted number would be a position
+            kept = (
+                name if name.isidentifier() else repr(name) for name in compress(names, is_kept)
+            )
+            option = shell.quote(f"data.prior.select={','.join(kept)}")
+            return "" if is_kept.all() else f"To use {count} poses, add {option}"
+        is_kept[worst] = False
+    return ""
