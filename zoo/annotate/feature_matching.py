@@ -18,6 +18,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.ops.grid import plane
+from components.ops.stats.patch_readout import apply_readout, fit_readout, unit_patches
 from registry.type_aliases import Array
 
 NUM_NEAREST_VIEWS = 6
@@ -68,7 +69,7 @@ def match_keypoints(features: Tensor, references: Sequence[tuple[Tensor, Array]]
         references: for each view of a labelled frame, its features (C, h, w) and its keypoints
             (J, 2) in [-1, 1], NaN where one is missing. At least one.
     """
-    patches, centres = _unit_patches(features), _pixel_centres(*features.shape[1:])
+    patches, centres = unit_patches(features), _pixel_centres(*features.shape[1:])
     xy = torch.from_numpy(np.stack([points for _, points in references])).float()
     poses, shown = torch.view_as_complex(xy), (xy.abs() <= 1).all(dim=-1)
     known = shown.any(dim=0)
@@ -88,23 +89,15 @@ def match_keypoints(features: Tensor, references: Sequence[tuple[Tensor, Array]]
     chosen = sorted({*nearest.tolist(), *best_per_point.tolist()})
     poses = poses[chosen]
 
-    inputs = torch.cat([_unit_patches(references[i][0]) for i in chosen])
-    distances = (centres[:, None] - poses[:, None]).abs().flatten(0, 1)
-    targets = torch.exp(-0.5 * (distances / HEATMAP_SIGMA) ** 2).nan_to_num(0)
-    gram = inputs.T @ inputs + RIDGE_PENALTY * torch.eye(inputs.shape[1])
-    weights = torch.cholesky_solve(inputs.T @ targets, torch.linalg.cholesky(gram))
-    heatmaps = (patches @ weights).T.reshape(1, -1, *features.shape[1:])
-    heatmaps = F.interpolate(heatmaps, HEATMAP_SIZE, mode="bicubic")[0].flatten(1)
+    labelled = torch.stack([references[i][0] for i in chosen])
+    weights = fit_readout(labelled, torch.view_as_real(poses), HEATMAP_SIGMA, RIDGE_PENALTY)
+    heatmaps = apply_readout(features[None], weights, HEATMAP_SIZE)[0].flatten(1)
     heatmaps = heatmaps / heatmaps.amax(dim=1, keepdim=True).clamp_min(1e-6)
 
     pixels = _pixel_centres(HEATMAP_SIZE, HEATMAP_SIZE)
     scores = _add_pose_prior(heatmaps.clamp_min(HEATMAP_FLOOR).log(), poses, pixels)
     result[known.numpy()] = torch.view_as_real(_separate_peaks(scores, poses, pixels)).numpy()
     return result
-
-
-def _unit_patches(features: Tensor) -> Tensor:
-    return F.normalize(features.flatten(1).T.float(), dim=1)
 
 
 def _pixel_centres(height: int, width: int) -> Tensor:

@@ -25,6 +25,7 @@ from zoo.annotate.serving import encode_jpeg
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
 from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
+from zoo.fewshot.next_frame import read_next_frame
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 
@@ -100,6 +101,11 @@ class AnnotationSession(LabelProject):
         self.proposed = sorted({*done, *selected})
         listed = [] if model is None else _read_suspects(model)
         self.suspects = locate_suspects(self.data, self.names, self.instances, listed)
+        self._first = list(self.suspects)
+        if model is not None:
+            named = read_next_frame(Path(str(model).removeprefix("dir:")), self.data)
+            if named is not None and named not in done:
+                self._first.append(named)
         self._suggester = None
         if load_features is not None and self.model is None:
             self._suggester = Suggester(data, load_features)
@@ -192,8 +198,8 @@ class AnnotationSession(LabelProject):
                     for name, length in zip(self.data.names(), self.data.lengths)
                 ],
                 "proposed": [
-                    *self.suspects,
-                    *sorted({*self.proposed, *self.unchecked} - self.suspects.keys()),
+                    *self._first,
+                    *sorted({*self.proposed, *self.unchecked} - {*self._first}),
                 ],
                 "suspects": list(self.suspects),
                 "labelled": sorted(self.instances),

@@ -10,6 +10,8 @@ It learns from your labels, and then from the unlabelled frames too. It uses the
 pretrained network DINOv2-small (88 MB, downloaded once); without that, it
 trains a smaller model. At the end, it says what error to expect, measured on
 labels that it kept out of training, and lists labels that may be wrong.
+In a video, one labelled frame is enough to begin with. With fewer than four,
+it states no error, and names the frame that is best labelled next.
 
 --out holds a usable model after the first minutes, and then the best so far.
 Ctrl-C keeps it. Repeat the command to resume, also after moving DATA and
@@ -46,7 +48,7 @@ MAX_LISTED_SUSPECTS = 5
 ADDED_FIELDS = (
     *("held_out", "has_detector", "suspect_labels", "num_held_out", "num_missed"),
     *("crops_per_second", "learning_curve", "error_with_twice_the_labels", "limited_by"),
-    "tests_from_scratch",
+    *("tests_from_scratch", "next_frame"),
 )
 
 
@@ -135,15 +137,34 @@ def run(
         message = f"Stopped. The same command continues.{kept}"
         return CommandResult(document, [message], 128 + stop.signal)
     statistics = None if result.has_detector else result.folder / "usual.json"
+    inputs = [data, *(["--labels", labels] if labels else [])]
     lines = [
-        *_describe_errors(result),
+        *(_describe_errors(result) if result.num_held_out else _describe_untested(result, inputs)),
         *_describe_models(result, out),
-        *_describe_suspects(result, [data, *(["--labels", labels] if labels else [])], out),
+        *_describe_suspects(result, inputs, out),
         *_advise(result, out),
         f"next: {predict_command(result.folder, statistics)}",
     ]
     added = {key: getattr(result, key) for key in ADDED_FIELDS}
     return CommandResult({**released_fields(result), **added}, lines)
+
+
+def _describe_untested(result: FitResult, data: Sequence[str]) -> list[str]:
+    from registry.runtime import shell
+    from zoo.fewshot.label_table import MIN_LABELLED_FRAMES
+
+    lines = [
+        f"The model's error is unknown: a test needs {MIN_LABELLED_FRAMES} labelled frames, and "
+        f"you have {result.num_labelled_frames}. Watch the video of predict before you trust it."
+    ]
+    if "small" in result.method_errors:
+        lines.append(f"{result.folder / 'small'} holds a faster model, without the backbone.")
+    if result.next_frame is not None:
+        lines += [
+            f"Label the frame {result.next_frame} next, in which the model is unsure. To open it:",
+            f"  keypoint-zoo annotate {shell.join([*data, '--model', str(result.folder)])}",
+        ]
+    return lines
 
 
 def _describe_errors(result: FitResult) -> list[str]:

@@ -105,12 +105,14 @@ class Assembler:
             is_trained = state.get("iteration") == plan.schedule.stages[0].iterations
             is_better = plan.schedule.history or (self.out / "metrics.json").is_file()
             if is_trained and not is_better:
-                weight = plan.recipe.model.get("feature_weight", FIRST_FEATURE_WEIGHT)
-                choice = EnsembleConfig(
-                    weight if (folder / HEAD_FILE).is_file() else 0,
-                    prior=bool(plan.recipe.model.get("prior")),
-                )
-                self.save(choice, self.out, 0, [plan.final])
+                self.save(self.default_choice(0), self.out, 0, [plan.final])
+
+    def default_choice(self, index: int) -> EnsembleConfig:
+        """Return how the networks of the stage with this index are combined without a test."""
+        model = self.plan.recipe.model
+        has_head = (self.plan.final.folder(index) / HEAD_FILE).is_file()
+        weight = model.get("feature_weight", FIRST_FEATURE_WEIGHT) if has_head else 0
+        return EnsembleConfig(weight, prior=bool(model.get("prior")))
 
     def save(
         self, choice: EnsembleConfig, folder: Path, index: int, runs: Sequence[Run] = ()

@@ -16,6 +16,7 @@ from registry.runtime.device import select_device
 from zoo.fewshot.config_options import MOSTLY_UPRIGHT_ROTATION_DEG, is_mostly_upright
 from zoo.fewshot.cross_validation import NUM_FOLDS
 from zoo.fewshot.label_table import among, frame_name, labelled_instances
+from zoo.fewshot.propagation import choose_rotation, covers_set
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.schedule import MIN_FINETUNING_EPOCHS, PLAN_FILE, Schedule, Stage, StageMaker
 from zoo.fewshot.sizes import apply_sizes, choose_sizes
@@ -75,10 +76,10 @@ class Budget:
             raise
         self.save()
 
-    def seconds_left(self) -> float:
+    def seconds_left(self, num_finished: int = 0) -> float:
         """Return about how long the stages that are not finished will take."""
         schedule = self.schedule
-        first = schedule.history[-1].stage + 1 if schedule.history else 0
+        first = schedule.history[-1].stage + 1 if schedule.history else num_finished
         unfinished = range(first, len(schedule.stages))
         planned = schedule.time_correction * sum(map(self._predict, unfinished))
         if schedule.minutes is None or schedule.is_complete:
@@ -176,6 +177,7 @@ def open_budget(
     has_begun: bool,
     known: Collection[str],
     initial_sizes: dict[str, Any] | None,
+    is_propagated: bool = False,
 ) -> Budget:
     """Return the budget of a ``fit``, with the schedule that its folder began with, if any.
 
@@ -186,19 +188,24 @@ def open_budget(
         has_begun: whether anything in ``out`` is trained.
         known: frames that the initial model has learned; they cannot validate it.
         initial_sizes: those of the model of ``--init``, which are kept.
+        is_propagated: whether the labels of ``store`` are propagated ones.
 
     Raises:
-        ConfigError: ``plan`` is not the one that the folder began with.
+        ConfigError: ``plan`` is not the one that the folder began with, or needs more labels.
     """
     counts = {frame_name(store, frame): len(xy) for frame, xy in labelled_instances(store).items()}
     count, num_known = sum(counts.values()), sum(counts[name] for name in among(counts, known))
     minutes, plan, start = request
-    split = count >= recipe.cfg["min_labels_for_split"]
+    split = count >= recipe.cfg["min_labels_for_split"] and not is_propagated
     split &= not num_known or count - num_known >= MIN_NEW_LABELS
     maker = StageMaker(
         recipe, count, has_backbone, split, int(store.lengths.sum()) - len(store.labelled)
     )
     given = None if plan is None else _restarted(Schedule.load(Path(plan)))
+    if is_propagated:
+        maker = replace(maker, is_propagated=True, covers_set=covers_set(store))
+        if given is not None and given.split:
+            raise ConfigError(f"'{plan}' needs labels for a validation split. Leave out --plan.")
     if has_begun and (out / PLAN_FILE).is_file():
         schedule = Schedule.load(out / PLAN_FILE)
         if given is not None and given != _restarted(schedule):
@@ -224,11 +231,14 @@ def describe(budget: Budget, log: Path) -> str:
     """Return a line that says what a ``fit`` is about to do."""
     schedule, maker = budget.schedule, budget.maker
     validation = "a validation split" if schedule.split else "cross-validation"
+    kind = "labelled"
+    if maker.is_propagated:
+        kind, validation = "labelled and propagated", "no test"
     size = maker.recipe.configs[PIXELS]["data"]["train"]["image_size"]
     minutes = round(budget.seconds_left() / 60)
     left = f"about {minutes} minutes" if minutes > 1 else "a minute or so"
     return (
-        f"training on {maker.num_labelled} labelled poses takes {left} from here ({size} pixels, "
+        f"training on {maker.num_labelled} {kind} poses takes {left} from here ({size} pixels, "
         f"{validation}, {select_device()}); details go to {log}"
     )
 
@@ -236,7 +246,7 @@ def describe(budget: Budget, log: Path) -> str:
 def _new_schedule(
     maker: StageMaker, store: FrameStore, initial: dict[str, Any] | None, minutes: float | None
 ) -> Schedule:
-    recipe, detector_scale = maker.recipe, 1.0
+    recipe, detector_scale = maker.recipe, maker.first_scale
     scale: float = maker.default_scale()
     if minutes is not None:
         timing, first = Timing(maker, recipe.cfg["fold_ratio"]), maker.first(1)
@@ -245,7 +255,9 @@ def _new_schedule(
         usual = timing.detector_seconds(maker.detector_iterations(1))
         detector_scale = min(max(0.3 * 60 * minutes / max(usual, 1e-9), MIN_SCALE), 1)
     sizes = choose_sizes(maker, store, scale) if initial is None else initial
-    if is_mostly_upright(store):
+    if maker.is_propagated:
+        sizes = {"rotation": choose_rotation(store), **sizes}
+    elif is_mostly_upright(store):
         sizes = {"rotation": MOSTLY_UPRIGHT_ROTATION_DEG, **sizes}
     maker = replace(maker, recipe=apply_sizes(recipe, sizes))
     return Schedule(
@@ -253,6 +265,7 @@ def _new_schedule(
         split=maker.split,
         fold_ratio=recipe.cfg["fold_ratio"],
         detector_iterations=maker.detector_iterations(detector_scale),
+        validate_detector=not maker.is_propagated,
         sizes=sizes,
         config_iterations=maker.iterations(PIXELS),
     )

@@ -5,20 +5,30 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import numpy as np
 import torch
 
+from components.data.store.reader import FrameStore
 from components.ops.stats.calibration import TYPICAL, calibrated_logits
 from registry.config.loader import load_config
+from registry.contract import need
+from registry.data.loader import evenly_spaced
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.io import provenance
 from registry.training.work_dir import load_pipeline
 from zoo.fewshot import advice
+from zoo.fewshot.assembly import Assembler
 from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.detection.held_out import DetectedCrops
+from zoo.fewshot.empty_frames import read_empty
+from zoo.fewshot.label_table import frame_name, locate_frames, single_poses, whole_name
 from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.model_selection import Validation, choose_models
+from zoo.fewshot.model_selection import Validation, choose_models, iter_batches
+from zoo.fewshot.next_frame import least_confident, write_next_frame
 from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.report import FitResult, method_folder, summarize
+
+NUM_CANDIDATE_FRAMES = 16  # for the next label
 
 
 def conclude(
@@ -61,6 +71,46 @@ def conclude(
         * advice.share_with_twice_the_labels(entry),
         limited_by=advice.limiting_factor(entry),
     )
+
+
+def conclude_untested(assembler: Assembler, given: FrameStore) -> FitResult:
+    """Return a result without errors; ``given`` is the set with the user's own labels."""
+    next_frame = _choose_next_frame(assembler, given)
+    if next_frame is not None:
+        write_next_frame(assembler.out, next_frame)
+    has_small = assembler.default_choice(0).feature_weight > 0
+    return FitResult(
+        folder=assembler.out,
+        method_errors=dict.fromkeys(("heatmaps", "small") if has_small else ("heatmaps",), np.nan),
+        keypoint_names=np.array(given.keypoint_names),
+        num_labelled_frames=len(given.labelled),
+        keypoint_errors_px=np.full(len(given.keypoint_names), np.nan),
+        expected_error=np.nan,
+        cross_validation_error=np.nan,
+        confidence_interval=(np.nan, np.nan),
+        error_with_more_labels=np.nan,
+        best_baseline=None,
+        has_detector=assembler.plan.detector is not None,
+        next_frame=next_frame,
+    )
+
+
+def _choose_next_frame(assembler: Assembler, given: FrameStore) -> str | None:
+    """Return the name of the unlabelled frame in which the model is least confident."""
+    plan, store = assembler.plan, assembler.plan.store
+    done = {*single_poses(given).files, *(frame_name(given, f) for f in read_empty(given))}
+    sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), NUM_CANDIDATE_FRAMES))
+    names = {frame: whole_name(frame_name(store, frame)) for frame in sampled}
+    frames = [frame for frame in sampled if names[frame] not in done]
+    if not frames:
+        return None
+    last = len(plan.schedule.stages) - 1
+    folder = plan.final.folder(last)
+    choice = replace(assembler.default_choice(last), final=False)
+    model = assembler.assemble(plan.final, choice, folder, [folder])
+    outputs = map(model.predict, iter_batches(plan.images(frames)))
+    scores = torch.cat([need(need(each, "landmarks"), "score") for each in outputs])
+    return names[frames[least_confident(scores.cpu().numpy())]]
 
 
 def _score_baselines(run: Run, stage: int) -> Path:

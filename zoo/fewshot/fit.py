@@ -11,6 +11,7 @@ from typing import Any
 from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
+from registry.errors import ConfigError
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
@@ -19,7 +20,7 @@ from zoo._compat import released_fit
 from zoo.fewshot import settings, warm_start
 from zoo.fewshot.assembly import Assembler
 from zoo.fewshot.budget import Request, check_request, describe, open_budget
-from zoo.fewshot.conclusion import conclude
+from zoo.fewshot.conclusion import conclude, conclude_untested
 from zoo.fewshot.config_options import label_options
 from zoo.fewshot.detection.decision import learn_detector, other_labels_error
 from zoo.fewshot.detection.detector_training import build_detector
@@ -27,6 +28,8 @@ from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.label_table import (
     LABELS_FILE,
+    MIN_LABELLED_FRAMES,
+    allows_test,
     among,
     matches_label_table,
     open_labelled,
@@ -35,9 +38,10 @@ from zoo.fewshot.label_table import (
 )
 from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
 from zoo.fewshot.plan import Runs, make_plan
+from zoo.fewshot.propagation import open_propagated
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.report import FitResult as FitResult
-from zoo.fewshot.stage_folders import TRIALS_DIR
+from zoo.fewshot.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.stage_loop import train_stages
 from zoo.fewshot.status import Status
 from zoo.models.load import load
@@ -72,6 +76,9 @@ def fit(
     are held out instead, and a long budget also fine-tunes the backbone. The held-out frames decide
     how the networks are combined, and calibrate the scores. The pixel network alone is the result
     if it is as good, or in videos nearly so.
+
+    One to three labelled frames of a video are first propagated to the frames around them. Nothing
+    is tested then, so the result has no errors, and names the frame that is best labelled next.
 
     Unless whole frames are better, a detector first learns where the instances are in them, for
     which the recordings must be in place. Label all instances of a frame.
@@ -151,6 +158,12 @@ def _fit(
     init: str | Path | None,
     request: Request,
 ) -> FitResult:
+    given, is_tested = store, allows_test(store)
+    if model is not None and not is_tested:
+        raise ConfigError(
+            f"--model compares two methods in a test, which needs {MIN_LABELLED_FRAMES} labelled "
+            "frames. Label more, or leave it out."
+        )
     initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)
@@ -160,6 +173,14 @@ def _fit(
     has_begun = settings.has_begun(out)
     has_backbone = settings.begin(recipe, out, store, initial)
     known = set() if init is None else warm_start.learned_frames(init)
+    if not is_tested:
+        write_labels(out / TRIALS_DIR / warm_start.LEARNED_FILE, single_poses(given))
+        labels, store = open_propagated(
+            given, recipe, out, has_backbone=has_backbone, has_begun=has_begun
+        )
+    elif not has_begun:  # an interrupted call may have had fewer labels
+        for name in (warm_start.LEARNED_FILE, PROPAGATED_FILE):
+            (out / TRIALS_DIR / name).unlink(missing_ok=True)
     budget = open_budget(
         out,
         recipe.derive({"num_landmarks": len(store.keypoint_names)}),
@@ -169,6 +190,7 @@ def _fit(
         has_begun=has_begun,
         known=known,
         initial_sizes=initial_sizes,
+        is_propagated=not is_tested,
     )
     schedule, recipe, log = budget.schedule, budget.maker.recipe, (out / LOG_FILE).absolute()
     with Status() as status, budget.counting():
@@ -194,7 +216,7 @@ def _fit(
 
         if schedule.tests_new_labels:
             known = among(table.files, known)
-        plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known)
+        plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known, is_tested)
         if init is not None and initial is not None:
             plan = warm_start.start_from(plan, initial, init)
         if not plan.final.folder(0).exists():
@@ -202,8 +224,11 @@ def _fit(
         write_line(describe(budget, log))
         detected = cache(partial(_detect_held_out, plan, whole))
         with log_to(log):
-            validation = train_stages(Assembler(plan, out), budget, detected, status, log)
+            assembler = Assembler(plan, out)
+            validation = train_stages(assembler, budget, detected, status, log)
             status.show("scoring", 0)
+            if validation is None:
+                return conclude_untested(assembler, given)
             return conclude(plan, validation, detected(), probe, out)
 
 

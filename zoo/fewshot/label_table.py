@@ -31,7 +31,7 @@ from registry.type_aliases import Array
 
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
-MIN_LABELLED_FRAMES = 4  # a frame counts once for each of its instances
+MIN_LABELLED_FRAMES = 4  # for a test; a frame counts once for each of its instances
 
 FrameId = tuple[int, int]  # index of the clip, and of the frame within it
 
@@ -50,15 +50,15 @@ def frame_name(store: FrameStore, frame: FrameId) -> str:
     return f"{store.name(frame[0])}/{store.frame_name(*frame)}"
 
 
+def whole_name(name: str) -> str:
+    """Return CLIP/FRAME for a crop of ``fit``, CLIP/STEM/NUMBER/FRAME; other names stay."""
+    return re.sub(r"/([^/]+)/\d+/(?=\1(\.[^/.]*)?$)", "/", name)
+
+
 def among(names: Iterable[str], others: Iterable[str]) -> set[str]:
     """Return those names of frames that are among others, as whole frames or as crops of them."""
-
-    def whole(name: str) -> str:
-        # the crops of `fit` are CLIP/STEM/NUMBER/FRAME
-        return re.sub(r"/([^/]+)/\d+/(?=\1(\.[^/.]*)?$)", "/", name)
-
-    frames = set(map(whole, others))
-    return {name for name in names if whole(name) in frames}
+    frames = set(map(whole_name, others))
+    return {name for name in names if whole_name(name) in frames}
 
 
 def from_normalized(
@@ -149,7 +149,7 @@ def open_labelled(
 
     Raises:
         ConfigError: ``data`` is not a prepared dataset, or the labels do not fit its frames or are
-            too few to train on.
+            too few to train on and cannot be propagated.
     """
     check_prepared(data)
     if labels is None and Path(data, LABELS_FILE).is_file():
@@ -166,22 +166,47 @@ def open_labelled(
             write_line(str(finding))
     if errors := [finding.message for finding in findings if finding.is_error]:
         raise ConfigError(f"'{labels or data}': {' '.join(errors)}")
-    frames = [store.instances(*frame) for frame in locate_frames(store, store.labelled)]
-    poses = np.concatenate(frames)
-    count = sum(max(len(instances), 1) for instances in frames)
-    if count < MIN_LABELLED_FRAMES:
-        labelled = f"points in {count} of its frames"
-        if count > len(frames):
-            labelled = f"{count} labelled animals"
-        raise ConfigError(f"'{data}' has {labelled}. Label at least {MIN_LABELLED_FRAMES}.")
+    if not allows_test(store):
+        _check_propagation(data, store)
+    poses = np.concatenate([store.instances(*f) for f in locate_frames(store, store.labelled)])
     never_labelled = np.isnan(poses).all(axis=(0, 2))
     if never_labelled.any():
         missing = ", ".join(np.array(store.keypoint_names)[never_labelled])
-        raise ConfigError(
-            f"no frame has the point {missing}. Place it with keypoint-zoo annotate, or remove it "
-            "from the labels."
+        if allows_test(store) or never_labelled.all():
+            raise ConfigError(
+                f"no frame has the point {missing}. Place it with keypoint-zoo annotate, or remove "
+                "it from the labels."
+            )
+        write_line(
+            f"warning: no frame has the point {missing}, so the model will always give it a low "
+            "score. To learn it, label a frame that shows it."
         )
     return labels, store
+
+
+def allows_test(store: FrameStore) -> bool:
+    """Return whether a set has enough labels to hold some out, and thus to state an error."""
+    frames = locate_frames(store, store.labelled[:MIN_LABELLED_FRAMES])
+    return sum(max(len(store.instances(*frame)), 1) for frame in frames) >= MIN_LABELLED_FRAMES
+
+
+def _check_propagation(data: str | Path, store: FrameStore) -> None:
+    """Raise ConfigError unless the labels are of one subject in consecutive frames."""
+    instances = labelled_instances(store)
+    count = sum(map(len, instances.values()))
+    is_clip = any(
+        store.lengths[clip] > MIN_LABELLED_FRAMES and not store.finding(clip).get("photographs")
+        for clip, _ in instances
+    )
+    if count == len(instances) and is_clip:
+        return
+    labelled = f"points in {count} of its frames"
+    if count > len(instances):
+        labelled = f"{count} labelled animals"
+    raise ConfigError(
+        f"'{data}' has {labelled}. Label at least {MIN_LABELLED_FRAMES}. Fewer are enough only in "
+        "a video whose frames or crops show one subject."
+    )
 
 
 def format_labels(labels: Labels) -> str:

@@ -150,10 +150,11 @@ def make_plan(
     has_backbone: bool,
     detector: TrainedDetector | None = None,
     known: Collection[str] = (),
+    is_tested: bool = True,
 ) -> Runs:
     """Divide the labels, and write those of each tested run into ``out``.
 
-    ``known`` names frames that must not be held out.
+    ``known`` names frames that must not be held out. Without ``is_tested``, none are.
     """
     base, head_cfg = recipe.configs[PIXELS], recipe.configs[FEATURES] if has_backbone else None
     shares = _checked_share(labelled)
@@ -168,7 +169,9 @@ def make_plan(
     points = single_poses(store)
     recordings = _recordings(store, points.row_places)
     is_new = np.array([name not in known for name in points.files])
-    if schedule.split:
+    if not is_tested:
+        folds, by_recording = np.full(len(points), cv.NO_FOLD), False
+    elif schedule.split:
         folds, by_recording = cv.choose_split(recordings, is_new)
     else:
         folds, by_recording = cv.choose_folds(recordings, is_new | (not schedule.tests_new_labels))

@@ -291,6 +291,7 @@ def _check_values(recipe: Recipe) -> None:
     ranges |= {"refinement_deviation": (1e-4, 2), "refinement_weight": (0, 1e9)}
     ranges |= {"finetuning_lr": (0, 1), "finetuning_head_lr": (1e-9, 1)}
     ranges |= {"adaptation_lr_factor": (1e-4, 1), "adapt_only": (0, 1)}
+    ranges |= {"propagation_frames": (1, 1e4), "propagation_ratio": (1e-6, 1e6)}
     for key, (low, high) in ranges.items():
         values = cfg[key] if key == "feature_weights" and isinstance(cfg[key], list) else [cfg[key]]
         if not values or not all(isinstance(v, int | float) and low <= v <= high for v in values):

@@ -41,7 +41,8 @@ class FitResult(ReleasedFitFields):
     """A model for J named keypoints, and its expected error.
 
     An error is the mean distance from where a person would place a keypoint. Except for
-    ``keypoint_errors_px``, errors are in percent of the side of the crop.
+    ``keypoint_errors_px``, errors are in percent of the side of the crop. With fewer than four
+    labels nothing is tested: ``num_held_out`` is 0, and all errors are NaN.
 
     Attributes:
         folder: the run of the best method, for ``zoo.load``, ``zoo.predict`` and ``publish``.
@@ -76,6 +77,7 @@ class FitResult(ReleasedFitFields):
         error_with_twice_the_labels: a forecast from the gap between held-out and training error.
         limited_by: "minutes" if longer training should help more than further labels, else
             "labels".
+        next_frame: if nothing is tested, the name of the frame that is best labelled next.
     """
 
     folder: Path
@@ -98,6 +100,7 @@ class FitResult(ReleasedFitFields):
     error_with_twice_the_labels: float | None = None
     limited_by: Literal["labels", "minutes"] = "labels"
     tests_from_scratch: bool = False
+    next_frame: str | None = None
 
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""

@@ -169,6 +169,8 @@ class StageMaker:
         has_backbone: whether a head is trained.
         split: as in :class:`Schedule`.
         num_unlabelled: frames of the dataset that have no labels.
+        is_propagated: whether the labels were propagated from so few that nothing is tested.
+        covers_set: whether such labels leave no frames for self-training to add.
     """
 
     recipe: Recipe
@@ -176,6 +178,14 @@ class StageMaker:
     has_backbone: bool
     split: bool
     num_unlabelled: int
+    is_propagated: bool = False
+    covers_set: bool = False
+
+    @property
+    def first_scale(self) -> float:
+        """The scale of the first stage and the detector; one clip is learned in fewer steps."""
+        is_shortened = self.is_propagated and "train.iterations" not in self.recipe.options
+        return float(self.recipe.cfg["propagation_ratio"]) if is_shortened else 1
 
     @property
     def is_fixed(self) -> bool:
@@ -194,7 +204,7 @@ class StageMaker:
 
     def label_scale(self) -> int:
         """Return the scale of the second stage that the labels call for; it is 1 for ten."""
-        count = self.num_labelled
+        count = 1 if self.is_propagated else self.num_labelled
         scale: float = 7 * (count / 100) ** 0.4 if self.split else (count / 10) ** 0.75
         return max(round(scale), 1)
 
@@ -206,7 +216,9 @@ class StageMaker:
 
     def default_stages(self) -> list[Stage]:
         """Return the stages without a budget; they depend on the kind of device, not its speed."""
-        stages = [self.first(1), self.later(self.default_scale())]
+        stages = [self.first(self.first_scale)]
+        if not self.covers_set or self.recipe.cfg["adapt_only"]:
+            stages.append(self.later(self.default_scale()))
         if self.can_finetune and select_device().type == "cuda" and not self.is_fixed:
             stages.append(self.finetuning(GPU_FINETUNING_EPOCHS * self.num_labelled))
         return stages

@@ -34,7 +34,7 @@ from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.label_table import LABELS_FILE, digest_labels
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe, load_recipe
-from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
+from zoo.fewshot.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
@@ -51,6 +51,12 @@ SELF_TRAINING_VARIABLES = (
     *("min_labels_for_split", "fold_ratio", "max_views"),
     *("refinement_deviation", "refinement_weight"),
     *("finetuning_lr", "finetuning_head_lr", "finetuning_frozen_share"),
+)
+PROPAGATION_VARIABLES = (
+    "propagation_frames",
+    "propagation_layers",
+    "propagation_input_size",
+    "propagation_ratio",
 )
 
 
@@ -110,6 +116,8 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
             settings["labels"] = None
         elif stored["labels"] != settings["labels"]:
             raise other_labels_error(out)
+        if (out / TRIALS_DIR / PROPAGATED_FILE).is_file():  # these are its pseudo-labels
+            finished |= {PIXELS, FEATURES}
         if changed := _find_difference(stored, settings, finished, recipe):
             raise ConfigError(
                 f"'{out}' was trained with a different {changed}. Repeat the command that began "
@@ -184,7 +192,9 @@ def _describe(recipe: Recipe) -> dict[str, Any]:
     options = {key: value for key, value in recipe.options.items() if key != "train.iterations"}
     return {
         "configs": load_recipe(recipe.file, options).configs,
-        "variables": {key: recipe.cfg[key] for key in SELF_TRAINING_VARIABLES},
+        "variables": {
+            key: recipe.cfg[key] for key in SELF_TRAINING_VARIABLES + PROPAGATION_VARIABLES
+        },
         "detector": recipe.model.get(DETECTOR),
     }
 

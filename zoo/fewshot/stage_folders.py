@@ -17,6 +17,7 @@ from zoo.moved_projects import PATH_KEYS, SPLITS
 
 TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
 PSEUDO_LABELS_FILE = "learned.csv"  # in a stage's folder; written when it has finished
+PROPAGATED_FILE = "propagated.csv"  # in `TRIALS_DIR`, if the labels are too few for a test
 
 
 def train_stage_folder(cfg: dict[str, Any], folder: Path, trial_step: bool = True) -> None:

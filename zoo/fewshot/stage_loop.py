@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from itertools import count
 from pathlib import Path
 
 from registry.runtime.progress import log_to, write_line
-from zoo.fewshot.assembly import Assembler
+from zoo.fewshot.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.budget import Budget
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.model_selection import (
@@ -33,8 +34,10 @@ def train_stages(
     detected: Callable[[], DetectedCrops],
     status: Status,
     log: Path,
-) -> Validation:
+) -> Validation | None:
     """Train or resume all stages; return the validation of the one whose models are saved.
+
+    If no frames are held out, each stage replaces the one before it, and None is returned.
 
     Args:
         assembler, budget, status: those of the ``fit``.
@@ -49,12 +52,18 @@ def train_stages(
                 warn_if_fixed(plan)
             continue
         is_fresh = not any(run.folder(index).exists() for run in plan.runs)
-        status.show(f"stage {index + 1}", budget.seconds_left())
+        status.show(f"stage {index + 1}", budget.seconds_left(index))
         train_stage(assembler, index, log)
-        validation = validate(assembler, index, detected())
-        is_new = _record(assembler, budget, validation)
-        if best_stage(schedule) == index:
-            saved = _save(assembler, validation)
+        if plan.tested_runs:
+            validation = validate(assembler, index, detected())
+            teacher = (validation.large or validation.small).choice
+            is_new = _record(assembler, budget, validation)
+            if best_stage(schedule) == index:
+                saved = _save(assembler, validation)
+        else:
+            teacher = assembler.default_choice(index)
+            is_new = False
+            _save_untested(assembler, teacher, index)
         if is_fresh:
             budget.note_duration(index, budget.seconds - start)
         budget.save()
@@ -62,10 +71,10 @@ def train_stages(
             _announce(schedule, index, assembler.out)
         if index + 1 == len(schedule.stages) and not budget.add_stage():
             break
-        status.show(f"stage {index + 2}", budget.seconds_left())
+        status.show(f"stage {index + 2}", budget.seconds_left(index + 1))
         start = budget.seconds
-        write_pseudo_labels(assembler, index, (validation.large or validation.small).choice)
-    if saved is None or saved.stage != best_stage(schedule):
+        write_pseudo_labels(assembler, index, teacher)
+    if plan.tested_runs and (saved is None or saved.stage != best_stage(schedule)):
         saved = _save(assembler, validate(assembler, best_stage(schedule), detected()))
     return saved
 
@@ -102,6 +111,13 @@ def _save(assembler: Assembler, validation: Validation) -> Validation:
         assembler.save(calibrate(assembler.plan, candidate), folder, validation.stage)
     remove_other_models(assembler.out, models)
     return validation
+
+
+def _save_untested(assembler: Assembler, choice: EnsembleConfig, index: int) -> None:
+    assembler.save(choice, assembler.out, index)
+    if choice.feature_weight:
+        small = replace(choice, feature_weight=0)
+        assembler.save(small, method_folder(assembler.out, "small"), index)
 
 
 def _announce(schedule: Schedule, index: int, out: Path) -> None:

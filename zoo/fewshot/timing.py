@@ -66,7 +66,7 @@ class Timing:
 
     def __init__(self, maker: StageMaker, fold_ratio: float) -> None:
         self.maker, self.num_workers = maker, len(worker_environments())
-        self.run_shares = [1.0] if maker.split else [1.0, *[fold_ratio] * 3]
+        self.run_shares = [1.0] if maker.split or maker.is_propagated else [1.0, *[fold_ratio] * 3]
 
     def stage_seconds(self, stage: Stage, previous: Stage | None) -> float:
         """Return how long a stage will take, from its pseudo-labels to its saved model."""
@@ -82,6 +82,8 @@ class Timing:
                 jobs.append(HEAD_RUN_SECONDS + seconds + VIEW_COST * per_image * num_views)
         num_held_out = MAX_HELD_OUT * (1 if maker.split else 3)
         num_held_out = min(num_held_out, maker.num_labelled // (7 if maker.split else 1))
+        if maker.is_propagated:
+            num_held_out = 0
         shared = DECODING_COST * per_image * NUM_CANDIDATES * num_held_out
         # the frames are sampled from all, and labelled ones are then left out
         share = stage.num_unlabelled / (maker.num_unlabelled + maker.num_labelled)

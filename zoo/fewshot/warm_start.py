@@ -26,6 +26,7 @@ from zoo.fewshot.sizes import adaptation_options, apply_sizes, large_training_op
 from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.model import Model
 
+LEARNED_FILE = f"{FINAL_RUN}_train.csv"  # the user's labels that a model has learned
 HEAD_OUTPUTS = ("out", "linear")  # the layers of a head that have a channel for each keypoint
 
 
@@ -109,7 +110,7 @@ def learned_frames(ref: str | Path) -> set[str]:
     """Return the names of the frames whose labels a model has learned, if it is from a ``fit``."""
     path = Path(str(ref).removeprefix("dir:")).absolute()
     for folder in (path, *path.parents[:2]):
-        for name in (f"{FINAL_RUN}_train.csv", LABELS_FILE):
+        for name in (LEARNED_FILE, LABELS_FILE):
             if (file := folder / TRIALS_DIR / name).is_file():
                 return set(read_deeplabcut(file).frames)
     return set()

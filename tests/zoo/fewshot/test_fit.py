@@ -214,7 +214,9 @@ def test_what_is_missing_is_reported(data, tmp_path, capsys):
     assert "keypoint-zoo annotate" in error_text("fit", str(data), "--out", str(tmp_path / "a"))
     assert "--points nose" in error_text("annotate", str(data), "--no-browser")
     session = annotated(data, 2)
-    assert "Label at least 4" in error_text("fit", str(data), "--out", str(tmp_path / "a"))
+    assert "needs 4 labelled frames" in error_text(
+        "fit", str(data), "--model", "any", "--out", str(tmp_path / "a")
+    )
     for clip, t in AnnotationSession(data, NAMES, 5).proposed:
         session.set_points(clip, t, [[0.5, 0.5], None])
     assert "no frame has the point tail" in error_text(
