@@ -40,7 +40,7 @@ fold_ratio = 0.5  # of the iterations of such a run to those of the run on all l
 propagation_frames = 48  # the most that get labels; up to three are skipped between two of them
 propagation_layers = (11,)  # of the head's backbone, whose features find the points again
 propagation_input_size = 336  # of that backbone
-propagation_ratio = 0.33  # of the iterations of all networks to those of their configs
+propagation_ratio = 0.33  # of the detector's and the first stage's iterations to their configs'
 
 # The configs' lengths suit ten labels; fit scales them with the labels, the device and --minutes.
 max_views = 4000  # whose features a head keeps in memory: 0.6 MB each with this backbone

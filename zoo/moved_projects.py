@@ -51,11 +51,17 @@ def _original_dir(cfg: Mapping[str, Any], run_dir: Path) -> PurePath | None:
     if run_dir.name in ("ridge", "small", "large") and parent_config.is_file():
         parent = _original_dir(json.loads(parent_config.read_text("utf-8")), run_dir.parent)
         return None if parent is None else parent / run_dir.name
-    annotations = (cfg.get("data", {}).get("train") or {}).get("annotations")
+    dataset = cfg.get("data", {}).get("train") or {}
+    annotations = dataset.get("annotations") or ""
     if not isinstance(annotations, str):
         return None
     first_stage = _parse_path(annotations).parent
-    if first_stage.name != (cfg["train"].get("init") or {}).get("encoder"):
+    root = _parse_path(str(dataset.get("root")))
+    if root.match("trials/crops") and not annotations:  # a single stage, on propagated labels
+        return root.parent.parent
+    if _parse_path(annotations).match("trials/propagated.csv"):
+        return first_stage.parent
+    if not annotations or first_stage.name != (cfg["train"].get("init") or {}).get("encoder"):
         return None
     if (run_dir / first_stage.parent.name / first_stage.name).is_dir():
         return first_stage.parent.parent

@@ -111,7 +111,9 @@ class Assembler:
         """Return how the networks of the stage with this index are combined without a test."""
         model = self.plan.recipe.model
         has_head = (self.plan.final.folder(index) / HEAD_FILE).is_file()
-        weight = model.get("feature_weight", FIRST_FEATURE_WEIGHT) if has_head else 0
+        offered = self.plan.recipe.cfg["feature_weights"]
+        usual = min(offered, key=lambda each: abs(each - FIRST_FEATURE_WEIGHT))
+        weight = model.get("feature_weight", usual) if has_head else 0
         return EnsembleConfig(weight, prior=bool(model.get("prior")))
 
     def save(

@@ -20,6 +20,7 @@ from zoo.fewshot.propagation import choose_rotation, covers_set
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.schedule import MIN_FINETUNING_EPOCHS, PLAN_FILE, Schedule, Stage, StageMaker
 from zoo.fewshot.sizes import apply_sizes, choose_sizes
+from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.fewshot.timing import Timing
 
 PLANNED_SHARE = 0.96  # of the budget; stages rather take longer than predicted
@@ -76,10 +77,12 @@ class Budget:
             raise
         self.save()
 
-    def seconds_left(self, num_finished: int = 0) -> float:
+    def seconds_left(self) -> float:
         """Return about how long the stages that are not finished will take."""
         schedule = self.schedule
-        first = schedule.history[-1].stage + 1 if schedule.history else num_finished
+        first = len(list((self.out / TRIALS_DIR).glob(f"*/{PSEUDO_LABELS_FILE}")))
+        if not self.maker.is_propagated:  # only tests leave a history
+            first = schedule.history[-1].stage + 1 if schedule.history else 0
         unfinished = range(first, len(schedule.stages))
         planned = schedule.time_correction * sum(map(self._predict, unfinished))
         if schedule.minutes is None or schedule.is_complete:
@@ -255,7 +258,7 @@ def _new_schedule(
         usual = timing.detector_seconds(maker.detector_iterations(1))
         detector_scale = min(max(0.3 * 60 * minutes / max(usual, 1e-9), MIN_SCALE), 1)
     sizes = choose_sizes(maker, store, scale) if initial is None else initial
-    if maker.is_propagated:
+    if maker.is_propagated and "rotation" not in {*sizes, *recipe.options}:
         sizes = {"rotation": choose_rotation(store), **sizes}
     elif is_mostly_upright(store):
         sizes = {"rotation": MOSTLY_UPRIGHT_ROTATION_DEG, **sizes}
@@ -265,7 +268,6 @@ def _new_schedule(
         split=maker.split,
         fold_ratio=recipe.cfg["fold_ratio"],
         detector_iterations=maker.detector_iterations(detector_scale),
-        validate_detector=not maker.is_propagated,
         sizes=sizes,
         config_iterations=maker.iterations(PIXELS),
     )

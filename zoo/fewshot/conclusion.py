@@ -11,7 +11,6 @@ import torch
 from components.data.store.reader import FrameStore
 from components.ops.stats.calibration import TYPICAL, calibrated_logits
 from registry.config.loader import load_config
-from registry.contract import need
 from registry.data.loader import evenly_spaced
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.io import provenance
@@ -23,7 +22,7 @@ from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.empty_frames import read_empty
 from zoo.fewshot.label_table import frame_name, locate_frames, single_poses, whole_name
 from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.model_selection import Validation, choose_models, iter_batches
+from zoo.fewshot.model_selection import Validation, choose_models, predict_scores
 from zoo.fewshot.next_frame import least_confident, write_next_frame
 from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.report import FitResult, method_folder, summarize
@@ -105,12 +104,8 @@ def _choose_next_frame(assembler: Assembler, given: FrameStore) -> str | None:
     if not frames:
         return None
     last = len(plan.schedule.stages) - 1
-    folder = plan.final.folder(last)
-    choice = replace(assembler.default_choice(last), final=False)
-    model = assembler.assemble(plan.final, choice, folder, [folder])
-    outputs = map(model.predict, iter_batches(plan.images(frames)))
-    scores = torch.cat([need(need(each, "landmarks"), "score") for each in outputs])
-    return names[frames[least_confident(scores.cpu().numpy())]]
+    scores = predict_scores(assembler, assembler.default_choice(last), last, frames)
+    return names[frames[least_confident(scores)]]
 
 
 def _score_baselines(run: Run, stage: int) -> Path:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -161,9 +162,11 @@ def _fit(
     given, is_tested = store, allows_test(store)
     if model is not None and not is_tested:
         raise ConfigError(
-            f"--model compares two methods in a test, which needs {MIN_LABELLED_FRAMES} labelled "
-            "frames. Label more, or leave it out."
+            f"--model compares two methods in a test, which needs {MIN_LABELLED_FRAMES} labels. "
+            "Label more, or leave it out."
         )
+    if is_tested and (unused := sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)):
+        write_line(f"note: {unused[0]} has no effect with {MIN_LABELLED_FRAMES} or more labels.")
     initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)
@@ -198,7 +201,8 @@ def _fit(
         with log_to(log):
             old = None if initial is None else initial.instance_detector
             keep_frames = model is not None
-            detector = learn_detector(store, recipe, out / TRIALS_DIR, old, schedule, keep_frames)
+            steps = schedule if is_tested else replace(schedule, validate_detector=False)
+            detector = learn_detector(store, recipe, out / TRIALS_DIR, old, steps, keep_frames)
         whole = store
         if detector is not None and detector.crops is not None:
             data, labels, store = detector.crops, None, FrameStore(detector.crops)

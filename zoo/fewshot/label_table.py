@@ -21,6 +21,7 @@ from components.data.formats.labels import Labels, make_labels
 from components.data.formats.text import local_name
 from components.data.media.files import VIDEO_SUFFIXES, is_video
 from components.data.media.resize import fit_affine, to_normalized
+from components.data.motion.cuts import CutDetector
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
@@ -190,15 +191,24 @@ def allows_test(store: FrameStore) -> bool:
     return sum(max(len(store.instances(*frame)), 1) for frame in frames) >= MIN_LABELLED_FRAMES
 
 
+def is_in_sequence(store: FrameStore, frame: FrameId) -> bool:
+    """Return whether a frame is one of consecutive frames, rather than a photograph."""
+    clip, t = frame
+    if store.lengths[clip] <= MIN_LABELLED_FRAMES or store.finding(clip).get("photographs"):
+        return False
+    if store.finding(clip) or is_video(Path(store.file(clip))):
+        return True
+    cuts = CutDetector()
+    for near in range(store.lengths[clip])[max(t - 2, 0) : t + 3]:
+        cuts.update(store.image(clip, near))
+    return len(cuts.frames) <= 1
+
+
 def _check_propagation(data: str | Path, store: FrameStore) -> None:
     """Raise ConfigError unless the labels are of one subject in consecutive frames."""
     instances = labelled_instances(store)
     count = sum(map(len, instances.values()))
-    is_clip = any(
-        store.lengths[clip] > MIN_LABELLED_FRAMES and not store.finding(clip).get("photographs")
-        for clip, _ in instances
-    )
-    if count == len(instances) and is_clip:
+    if count == len(instances) and any(is_in_sequence(store, frame) for frame in instances):
         return
     labelled = f"points in {count} of its frames"
     if count > len(instances):

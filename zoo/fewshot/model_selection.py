@@ -12,6 +12,7 @@ from torch import Tensor
 
 from components.ops.stats.calibration import TOLERANCE, calibrated_logits, fit_calibration
 from components.pipelines.ensemble import Members
+from registry.contract import need
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import evenly_spaced
 from registry.runtime.device import select_device
@@ -21,7 +22,7 @@ from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.label_table import is_filmed, normalize
+from zoo.fewshot.label_table import FrameId, is_filmed, normalize
 from zoo.fewshot.plan import Runs
 from zoo.fewshot.recipe import FEATURES
 from zoo.fewshot.settings import compares_bottlenecks
@@ -33,6 +34,7 @@ BOTTLENECK_PENALTY = 1.08  # on the error with another than the recipe's, which 
 MIX_TOLERANCE = 1.05
 NUM_TRAINING_FRAMES = 16
 MIN_RELATIVE_SCORE = 0.8  # of the held-out frames' mean; a recording below it needs labels
+MIN_RELATIVE_TRAINING_SCORE = 0.7  # the same for frames that it has learned, which score higher
 
 
 class Candidate(NamedTuple):
@@ -190,6 +192,26 @@ def calibrate(plan: Runs, candidate: Candidate) -> EnsembleConfig:
         calibration=tuple(round(value, 3) for value in coefficients.tolist()),
         min_mean_score=round(MIN_RELATIVE_SCORE * mean_score, 3),
     )
+
+
+def predict_scores(
+    assembler: Assembler, choice: EnsembleConfig, stage: int, frames: Sequence[FrameId]
+) -> Array:
+    """Return the scores (F, J) that the final run's model of a stage gives to some frames."""
+    plan = assembler.plan
+    folder = plan.final.folder(stage)
+    model = assembler.assemble(plan.final, replace(choice, final=False), folder, [folder])
+    with use_feature_cache(feature_cache(plan)):
+        outputs = [model.predict(images) for images in iter_batches(plan.images(frames))]
+    return torch.cat([need(each, "landmarks.score") for each in outputs]).cpu().numpy()
+
+
+def expect_scores(assembler: Assembler, choice: EnsembleConfig, stage: int) -> EnsembleConfig:
+    """Return the config of a model that has no test, with a ``min_mean_score``."""
+    labels = assembler.plan.labels
+    frames = labels.select(evenly_spaced(len(labels), BATCH_SIZE)).row_places
+    mean_score = float(predict_scores(assembler, choice, stage, frames).mean())
+    return replace(choice, min_mean_score=round(MIN_RELATIVE_TRAINING_SCORE * mean_score, 3))
 
 
 def _error(candidate: Candidate) -> float:

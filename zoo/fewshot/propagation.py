@@ -32,6 +32,7 @@ from zoo.fewshot.empty_frames import read_empty
 from zoo.fewshot.label_table import (
     FrameId,
     from_normalized,
+    is_in_sequence,
     normalize,
     single_poses,
     write_labels,
@@ -43,6 +44,7 @@ MAX_KEYFRAME_STEP = 4  # frames; over more, the optical flow loses the limbs
 FLOW_SIZE = 256  # pixels
 PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone
 MIN_POSE_EXTENT = 0.3  # of the labels in a whole frame, which is 2 wide: about four patches
+MIN_FOUND_SHARE = 0.5  # of the labelled points; a frame with fewer would fit any pose of the prior
 MIN_COVERED_SHARE = 0.7  # of a set's frames; with less, the model labels the rest in a second stage
 MAX_TILT_DEG = 60  # of a subject that leans or jumps, but does not turn as if seen from above
 
@@ -55,24 +57,28 @@ def open_propagated(
     A ``fit`` that has begun keeps its file. Without a backbone, patches of pixels are compared.
 
     Raises:
-        ConfigError: no keypoint is found again in any other frame.
+        ConfigError: the pose is not found again in any other frame.
     """
     file = out / TRIALS_DIR / PROPAGATED_FILE
     if not (has_begun and file.is_file()):
         labels = single_poses(store)
         given = dict(zip(labels.row_places, normalize(store, labels)))
-        _warn_if_small(store, labels)
+        if store.has_whole_frames:
+            _warn_of_whole_frames(store, labels)
         found = _propagate(store, given, recipe, has_backbone)
         excluded = {*read_empty(store), *given}
-        found = {f: xy for f, xy in found.items() if f not in excluded and np.isfinite(xy).any()}
+        tried = {frame: xy for frame, xy in found.items() if frame not in excluded}
+        num_given = np.isfinite(labels.xy[..., 0]).sum(axis=1).min()
+        least = max(MIN_FOUND_SHARE * num_given, 1)
+        found = {f: xy for f, xy in tried.items() if np.isfinite(xy[:, 0]).sum() >= least}
         if not found:
             raise ConfigError(
                 f"'{store.root}': the labelled points are not found again in the frames around "
                 "them. Label more frames with keypoint-zoo annotate."
             )
         write_labels(file, from_normalized(store, (found | given).items()))
-        share = np.isfinite(list(found.values())).mean()
-        write_line(f"found {100 * share:.0f} % of the points again in {len(found)} other frames")
+        write_line(f"found the labelled pose again in {len(found)} of {len(tried)} other frames")
+        _warn_of_lost_points(labels, np.stack(list(found.values())))
     return file, FrameStore(store.root, annotations=str(file))
 
 
@@ -106,13 +112,20 @@ def choose_rotation(propagated: FrameStore) -> int:
     camera_moves = any(propagated.finding(c).get("camera_moves") for c, _ in labels.row_places)
     keeps_direction = rotation_spread(normalize(propagated, labels), 0.9) < MAX_TILT_DEG
     is_upright = keeps_direction and (camera_moves or covers_set(propagated))
+    if is_upright:
+        write_line(
+            "the subject keeps its direction, so it is learned upright; if it may face any "
+            "direction, add --cfg-options rotation=180"
+        )
     return UPRIGHT_ROTATION_DEG if is_upright else 180
 
 
 def _propagate(
     store: FrameStore, given: dict[FrameId, Array], recipe: Recipe, has_backbone: bool
 ) -> dict[FrameId, Array]:
-    frames = select_keyframes(store.lengths, list(given), round(recipe.cfg["propagation_frames"]))
+    starts = [frame for frame in given if is_in_sequence(store, frame)]
+    frames = select_keyframes(store.lengths, starts, round(recipe.cfg["propagation_frames"]))
+    frames = sorted({*frames, *given})
     missing = np.full((len(store.keypoint_names), 2), np.nan, np.float32)
     labels = torch.from_numpy(np.stack([given.get(frame, missing) for frame in frames]))
     labels[(labels.abs() > 1).any(dim=-1)] = torch.nan  # outside of the crop
@@ -165,9 +178,19 @@ def _pixel_patches(image: Array) -> Tensor:
     return F.unfold(padded, PATCH_SIZE).view(-1, GRID_SIZE, GRID_SIZE)
 
 
-def _warn_if_small(store: FrameStore, labels: Labels) -> None:
+def _warn_of_lost_points(labels: Labels, found: Array) -> None:
+    is_lost = np.isnan(found).all(axis=(0, 2)) & np.isfinite(labels.xy).any(axis=(0, 2))
+    if is_lost.any():
+        write_line(
+            f"warning: {', '.join(np.array(labels.names)[is_lost])} could not be followed, and "
+            "will get low scores. Label another frame, or widen the crops if they cut it off."
+        )
+
+
+def _warn_of_whole_frames(store: FrameStore, labels: Labels) -> None:
+    write_line("note: only the labelled subject is learned; any other counts as background.")
     extent = np.ma.masked_invalid(normalize(store, labels)).ptp(axis=1).max()
-    if store.has_whole_frames and 0 < extent < MIN_POSE_EXTENT:
+    if 0 < extent < MIN_POSE_EXTENT:
         write_line(
             "warning: the subject is too small in these whole frames for its labels to be followed "
             "well. Prepare the recording with its automatic crop, or label more frames."

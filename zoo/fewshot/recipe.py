@@ -24,6 +24,7 @@ RECIPE, PIXEL_CONFIG = "named_ensemble", "named_frames"
 PIXELS, FEATURES, DETECTOR = TRAINED_PARTS = ("encoder", "feature_encoder", "instance_detector")
 DETECTOR_VARIABLES = ("crop_sides", "input_side", "single")
 PIXEL_MODEL_KEYS = ("type", "bottleneck", "tta_rotations")  # as options, they are not the recipe's
+LIST_VARIABLES = ("feature_weights", "propagation_layers")  # one number may stand for a list
 SHARED_OPTIONS = ("train.seed", "train.amp")
 
 Config = dict[str, Any]
@@ -292,12 +293,14 @@ def _check_values(recipe: Recipe) -> None:
     ranges |= {"finetuning_lr": (0, 1), "finetuning_head_lr": (1e-9, 1)}
     ranges |= {"adaptation_lr_factor": (1e-4, 1), "adapt_only": (0, 1)}
     ranges |= {"propagation_frames": (1, 1e4), "propagation_ratio": (1e-6, 1e6)}
+    ranges |= {"propagation_input_size": (16, 4096), "propagation_layers": (-100, 100)}
     for key, (low, high) in ranges.items():
-        values = cfg[key] if key == "feature_weights" and isinstance(cfg[key], list) else [cfg[key]]
+        is_list = key in LIST_VARIABLES and isinstance(cfg[key], list | tuple)
+        values = list(cfg[key]) if is_list else [cfg[key]]
         if not values or not all(isinstance(v, int | float) and low <= v <= high for v in values):
             raise ConfigError(f"{key}={cfg[key]!r} must be from {low:g} to {high:g}.")
-    if not isinstance(cfg["feature_weights"], list):
-        cfg["feature_weights"] = [cfg["feature_weights"]]
+        if key in LIST_VARIABLES:
+            cfg[key] = values
     if FEATURES in configs:
         sizes = [configs[part]["data"]["train"]["image_size"] for part in (PIXELS, FEATURES)]
         if sizes[1] != 2 * sizes[0]:

@@ -116,9 +116,11 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
             settings["labels"] = None
         elif stored["labels"] != settings["labels"]:
             raise other_labels_error(out)
-        if (out / TRIALS_DIR / PROPAGATED_FILE).is_file():  # these are its pseudo-labels
-            finished |= {PIXELS, FEATURES}
-        if changed := _find_difference(stored, settings, finished, recipe):
+        changed = _find_difference(stored, settings, finished, recipe)
+        if not changed and (out / TRIALS_DIR / PROPAGATED_FILE).is_file():
+            old, new = stored["variables"], settings["variables"]
+            changed = next((key for key in PROPAGATION_VARIABLES if old[key] != new[key]), None)
+        if changed:
             raise ConfigError(
                 f"'{out}' was trained with a different {changed}. Repeat the command that began "
                 "it, or give another --out."

@@ -15,6 +15,7 @@ from zoo.fewshot.model_selection import (
     Validation,
     calibrate,
     choose_models,
+    expect_scores,
     training_error,
     validate,
 )
@@ -52,7 +53,7 @@ def train_stages(
                 warn_if_fixed(plan)
             continue
         is_fresh = not any(run.folder(index).exists() for run in plan.runs)
-        status.show(f"stage {index + 1}", budget.seconds_left(index))
+        status.show(f"stage {index + 1}", budget.seconds_left())
         train_stage(assembler, index, log)
         if plan.tested_runs:
             validation = validate(assembler, index, detected())
@@ -71,7 +72,7 @@ def train_stages(
             _announce(schedule, index, assembler.out)
         if index + 1 == len(schedule.stages) and not budget.add_stage():
             break
-        status.show(f"stage {index + 2}", budget.seconds_left(index + 1))
+        status.show(f"stage {index + 2}", budget.seconds_left())
         start = budget.seconds
         write_pseudo_labels(assembler, index, teacher)
     if plan.tested_runs and (saved is None or saved.stage != best_stage(schedule)):
@@ -114,9 +115,9 @@ def _save(assembler: Assembler, validation: Validation) -> Validation:
 
 
 def _save_untested(assembler: Assembler, choice: EnsembleConfig, index: int) -> None:
-    assembler.save(choice, assembler.out, index)
+    assembler.save(expect_scores(assembler, choice, index), assembler.out, index)
     if choice.feature_weight:
-        small = replace(choice, feature_weight=0)
+        small = expect_scores(assembler, replace(choice, feature_weight=0), index)
         assembler.save(small, method_folder(assembler.out, "small"), index)
 
 

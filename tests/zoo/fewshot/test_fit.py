@@ -214,7 +214,7 @@ def test_what_is_missing_is_reported(data, tmp_path, capsys):
     assert "keypoint-zoo annotate" in error_text("fit", str(data), "--out", str(tmp_path / "a"))
     assert "--points nose" in error_text("annotate", str(data), "--no-browser")
     session = annotated(data, 2)
-    assert "needs 4 labelled frames" in error_text(
+    assert "needs 4 labels" in error_text(
         "fit", str(data), "--model", "any", "--out", str(tmp_path / "a")
     )
     for clip, t in AnnotationSession(data, NAMES, 5).proposed:

@@ -11,6 +11,7 @@ from torch.nn import functional as F
 
 import zoo
 from components.data.formats.detect_format import read_labels
+from components.data.store.reader import FrameStore
 from components.ops.grid import plane
 from components.steps.keypoint_propagation import (
     GRID_SIZE,
@@ -25,11 +26,12 @@ from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk, 
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import settings
-from zoo.fewshot.label_table import open_labelled
+from zoo.fewshot.label_table import from_normalized, open_labelled, write_labels
 from zoo.fewshot.next_frame import least_confident
-from zoo.fewshot.propagation import open_propagated, select_keyframes
+from zoo.fewshot.propagation import choose_rotation, open_propagated, select_keyframes
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.warm_start import learned_frames
+from zoo.moved_projects import relocated_paths
 
 PATCHES = 24
 CELLS = plane(GRID_SIZE, GRID_SIZE)
@@ -113,15 +115,40 @@ def data(prepared, tmp_path):
     return data
 
 
-def test_without_a_backbone_the_pixels_are_followed(data, tmp_path):
+def test_without_a_backbone_the_pixels_are_followed(data, tmp_path, capsys):
     store = open_labelled(data, None)[1]
     recipe = load_recipe(None, {"propagation_frames": 4})
     file, _ = open_propagated(store, recipe, tmp_path, has_backbone=False, has_begun=False)
     labels = read_labels(file)
     expected = [truth(int(name[-6:])) for name in labels.files]
     assert len(labels) == 5
-    assert np.nanmax(np.abs(labels.xy[:, :2] - expected)) < 3
+    assert np.abs(labels.xy[:, :2] - expected)[:, 0].max() < 3
+    assert "tail could not be followed" in capsys.readouterr().err  # it is outside the crop
     assert np.isnan(labels.xy[:, 2]).all()
+
+
+def test_a_subject_is_upright_only_if_the_whole_clip_shows_that(data):
+    store = open_labelled(data, None)[1]
+
+    def rotation(frames, speed):
+        along = {t: np.array([np.cos(speed * t), np.sin(speed * t)]) for t in frames}
+        poses = [((0, t), np.outer([-0.4, 0.1, 0.4], each)) for t, each in along.items()]
+        write_labels(data / "other.csv", from_normalized(store, poses))
+        return choose_rotation(FrameStore(data, annotations=str(data / "other.csv")))
+
+    assert rotation(range(0, 60, 2), 0) == 15
+    assert rotation(range(0, 60, 2), 0.1) == rotation(range(10), 0) == 180
+
+
+def test_photographs_need_four_labels(tmp_path):
+    (tmp_path / "photos").mkdir()
+    for number, noise in enumerate(np.random.default_rng(0).integers(256, size=(8, 9, 9, 3))):
+        cv2.imwrite(f"{tmp_path}/photos/{number}.png", cv2.resize(np.uint8(noise), (96, 96)))
+    args = ["prepare", "video", str(tmp_path / "photos"), "--out", str(tmp_path / "set")]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
+    AnnotationSession(tmp_path / "set", NAMES, 1).set_points(0, 0, [[0.3, 0.3], [0.6, 0.6]])
+    with pytest.raises(ConfigError, match="Label at least 4"):
+        open_labelled(tmp_path / "set", None)
 
 
 def test_the_check_of_int8_gets_the_frames_of_the_set(data, tmp_path, monkeypatch):
@@ -140,7 +167,8 @@ def test_the_check_of_int8_gets_the_frames_of_the_set(data, tmp_path, monkeypatc
 @pytest.mark.usefixtures("short_summaries")
 def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     out = tmp_path / "named"
-    options = TINY | {"propagation_frames": 6, "num_unlabelled": 8}
+    options = TINY | {"propagation_frames": 15, "propagation_ratio": 0.003}
+    del options["train.iterations"]
     args = ["fit", str(data), "--out", str(out), "--json", "--cfg-options"]
     labels = (data / "points.csv").read_bytes()
     capsys.readouterr()
@@ -156,6 +184,9 @@ def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     model = zoo.load(out)
     assert model.keypoints["names"] == [*NAMES, "hidden"]
     assert not model.calibrated
+    assert model.min_mean_score > 0
+    [stage] = json.loads((out / "plan.json").read_text())["stages"]
+    assert stage["iterations"] == 3
     assert model.predict(torch.rand(1, 3, 64, 64)).landmarks.xy.isfinite().all()
     state = AnnotationSession(data, model=str(out)).handle_request("/state", None)
     assert f"clip/{state['proposed'][0][1]:06d}" == result["next_frame"] != "clip/000020"
@@ -163,3 +194,6 @@ def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     assert zoo.fit(data, out, options=options).next_frame == result["next_frame"]
     with pytest.raises(ConfigError, match="different propagation_frames"):
         zoo.fit(data, out, options=options | {"propagation_frames": 9})
+    moved = out.rename(tmp_path / "moved")
+    paths = relocated_paths(json.loads((moved / "config.json").read_text()), moved)
+    assert paths == {"data.train.annotations": str(moved / "trials" / "propagated.csv")}

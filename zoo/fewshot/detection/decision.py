@@ -118,7 +118,8 @@ def learn_detector(
         return None
     derived: dict[str, Any] = {"single": single}
     poses = np.stack([xy for frame in frames.values() for xy in frame.labels.xy])
-    if len(poses) >= MIN_FRAMES_FOR_UPRIGHT and is_upright(poses):
+    may_turn = recipe.derived.get("rotation") == 180
+    if not may_turn and len(poses) >= MIN_FRAMES_FOR_UPRIGHT and is_upright(poses):
         derived["rotation"] = UPRIGHT_ROTATION_DEG
     digest = _digest(store, frames)
     try:
