@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Iterable
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -18,7 +19,7 @@ from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
 from components.data.poses.placement import MAX_COORDINATE, Placement, RandomBox
 from components.data.poses.reframing import measure_geometry
-from components.data.poses.selection import select_poses
+from components.data.poses.selection import normalize_scores, select_poses
 from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
 from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
@@ -142,8 +143,8 @@ class Poses:
         xy, pose_units = xy[is_used][:, selected], pose_units[is_used]
 
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
-        if skeleton is not None:
-            self.flip_pairs = self.flip_pairs or flip_pairs_from_names(self.keypoint_names)
+        if skeleton is not None and not self.flip_pairs:
+            self.flip_pairs = flip_pairs_from_names(self.keypoint_names, any_case=True)
         limbs = edges or (() if select else labels.edges)
         if skeleton is not None and not edges:
             if stated_limbs is None:
@@ -159,7 +160,9 @@ class Poses:
 
         sizes = labels.sizes[labels.frame_ids[is_used]]
         if size is not None:
-            sizes = np.broadcast_to(size, sizes.shape)
+            # If only some of several files state a size, it is meant for the others.
+            fills_gaps = max(len(sources), len(self.source_files)) > 1 and not labels.sizes.all()
+            sizes = np.where(fills_gaps & (sizes > 0), sizes, size)
         box = None
         if fit == "box" or "world" in pose_units:
             reference = list(keypoint_indices(self.keypoint_names, torso) or range(len(selected)))
@@ -194,18 +197,24 @@ class Poses:
 
         Numbered keypoints keep their names if one of these is ``mentioned`` by an argument.
         """
-        files = find_pose_files(sources, remarks)
+        tables: Iterable[tuple[str, Labels]]
+        if getattr(self._read, "__func__", None) is Poses._read:
+            files = find_pose_files(sources, remarks)
+            tables = read_pose_files(files, lambda file: self._read(file, split), remarks)
+        else:  # another reader has its own idea of what a folder holds
+            files = list(map(Path, sources))
+            tables = [(source, self._read(source, split)) for source in sources]
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
         parts, pose_units = {}, []
-        for file, labels in read_pose_files(files, lambda file: self._read(file, split), remarks):
+        for file, labels in tables:
             own_units = units
             if units == "auto":
                 own_units = "pixels" if self._has_crops else guess_units(labels.xy)
             pose_units += [own_units] * len(labels)
-            parts[file] = labels
-            if mentioned.isdisjoint(labels.names) and (named := name_body_landmarks(labels)):
-                parts[file] = named
+            named = name_body_landmarks(labels) if mentioned.isdisjoint(labels.names) else None
+            parts[file] = normalize_scores(named or labels)
+            if named:
                 remarks.append("note: the 33 numbered keypoints are taken for MediaPipe's body")
         return join_poses(parts, remarks), np.array(pose_units)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any, cast
 
 from components.steps.fit_encoder import is_frames
@@ -15,6 +16,7 @@ RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped
 MAX_MEASURED = 100  # clips, and further frames, whose size is read
 MAX_COUNTED_POSES = 2000  # in a dataset of frames, which reads them one by one
 MAX_NAMED = 3
+READ_ERRORS = (OSError, ValueError)  # of a damaged frame, which a run reports if it ever reads it
 
 
 def is_dataset(dataset: Any, *names: str) -> bool:
@@ -67,9 +69,8 @@ def describe_dataset(node: Any, dataset: Any) -> str:
     if any(map(_chooses_clips, wrappers)) or (is_frames(frames) and frames.random_target):
         count = sum(len(indices) for _, indices in clips)
     text = f"{len(clips)} clip{'s' if len(clips) != 1 else ''}, {count} frames"
-    if not hasattr(frames, "size"):
+    if not hasattr(frames, "size") or not (sizes := list(measure_sizes(dataset))):
         return text
-    sizes = list(measure_sizes(dataset))
     rows, columns = frames.image(0).shape[:2]
     if sizes == [(columns, rows)]:
         return f"{text}, {columns} x {rows}"
@@ -113,8 +114,9 @@ def measure_sizes(dataset: Any) -> dict[tuple[int, int], str]:
         samples = [(name, each[t]) for name, each in clips for t in evenly_spaced(len(each), count)]
     sizes: dict[tuple[int, int], str] = {}
     for name, index in samples:
-        width, height = (round(float(side)) for side in frames.size(index))
-        sizes.setdefault((width, height), name)
+        with suppress(*READ_ERRORS):
+            width, height = (round(float(side)) for side in frames.size(index))
+            sizes.setdefault((width, height), name)
     return sizes
 
 

@@ -14,6 +14,7 @@ from components.data.motion.foreground import MIN_CONTRAST, downscale
 from components.data.poses.placement import Placement
 from components.ops.pixel_coordinates import from_pixel
 from components.steps.clip_checks import MAX_STRETCH_RATIO
+from components.steps.data_summary import READ_ERRORS
 from components.steps.fit_encoder import is_frames
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.framing import unwrap_dataset
@@ -29,9 +30,15 @@ NUM_CLIPS, NUM_FRAMES, MAP_SIZE = 12, 5, 32  # on which the subjects are looked 
 MIN_MOVING_SHARE, MAX_MOVING_SHARE = 0.005, 0.6  # of a clip's pixels, if a subject is what moves
 MARGIN = 0.15  # normalized, by which a subject may reach beyond the box of all poses
 MIN_COVERED_SHARE = 0.7  # of the subjects, by that box
+MAX_SHIFT = 0.3  # normalized, of both ends of the poses from those of the subjects
+END_SHARES = (0.1, 0.9)  # the quantiles that count as these ends
 MIN_SUBJECT_LENGTH = 0.5  # of the region of all subjects, in lengths of a typical pose
 MAX_TIGHT_SHARE = 0.25  # of the crops, that are smaller than a typical pose of the same camera
 SIZE_ADVICE = "Check data.prior.size, the width and height of their images, and data.prior.units."
+PLACE_ADVICE = (
+    f"{SIZE_ADVICE} If both are right, crop the clips with `keypoint-zoo prepare video`, or train "
+    "unpaired_frames."
+)
 
 
 def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[str]:
@@ -58,11 +65,11 @@ def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[str]:
 
 
 def _check_axes(poses: Array, names: Sequence[str]) -> str:
-    head, trunk, wrists = (
+    head, trunk, wrists, animal_parts = (
         [k for k, name in enumerate(names) if re.search(pattern, name, re.I)]
-        for pattern in ("nose|head", "shoulder|hip", "wrist")
+        for pattern in ("nose|head", "shoulder|hip", "wrist", "tail|paw|hoof|snout")
     )
-    if not (head and trunk and wrists):  # only people are known to be upright
+    if animal_parts or not (head and trunk and wrists):  # only people are known to be upright
         return ""
     right, down = (poses[:, head].mean(axis=1) - poses[:, trunk].mean(axis=1)).T
     if np.mean(down > np.abs(right)) > 1 - MAX_UPRIGHT_SHARE:
@@ -83,16 +90,28 @@ def _check_place(poses: Array, subjects: Array | None, names: Sequence[str]) -> 
             "your frames do not show with data.prior.select."
         )
     if subjects is not None and measure_cover(poses, subjects) >= MIN_COVERED_SHARE:
-        return _check_length(poses, subjects)
+        return _check_shift(poses, subjects) or _check_length(poses, subjects)
     if (_box_around(poses)[1] < MAX_CORNER_REACH).all():
         return f"all poses lie in the top left corner, as if they were not in pixels. {SIZE_ADVICE}"
     if subjects is None:
         return ""
     return (
         "the poses lie beside the subjects, or are smaller: their place holds only "
-        f"{measure_cover(poses, subjects):.0%} of what moves in data.train. {SIZE_ADVICE} If both "
-        "are right, crop the clips with `keypoint-zoo prepare video`, or train unpaired_frames."
+        f"{measure_cover(poses, subjects):.0%} of what moves in data.train. {PLACE_ADVICE}"
     )
+
+
+def _check_shift(poses: Array, subjects: Array) -> str:
+    """Compare both ends, since what moves may be only a part of a pose, or the other way round."""
+    for axis, directions in enumerate((("to the left of", "to the right of"), ("above", "below"))):
+        cells = np.searchsorted(subjects.sum(axis=axis).cumsum(), END_SHARES)
+        shifts = np.quantile(poses[..., axis], END_SHARES) - from_pixel(cells, MAP_SIZE)
+        if shifts.min() > MAX_SHIFT or shifts.max() < -MAX_SHIFT:
+            return (
+                f"the poses lie beside the subjects, {abs(shifts.mean()) / 2:.0%} of the image "
+                f"{directions[int(shifts[0] > 0)]} what moves in data.train. {PLACE_ADVICE}"
+            )
+    return ""
 
 
 def _check_length(poses: Array, subjects: Array) -> str:
@@ -189,7 +208,10 @@ def locate_subjects(frames: Any) -> Array | None:
 
 
 def _find_motion(frames: Any, indices: Sequence[int]) -> Array | None:
-    images = np.stack([downscale(frames.image(index)) for index in indices])
+    try:
+        images = np.stack([downscale(frames.image(index)) for index in indices])
+    except READ_ERRORS:
+        return None
     moves = np.ptp(images, axis=0).max(axis=-1) > 2 * MIN_CONTRAST
     if not MIN_MOVING_SHARE < moves.mean() < MAX_MOVING_SHARE:
         return None

@@ -19,15 +19,19 @@ LEFT_MARK = re.compile(r"(?i:left|(?<![a-z])l)|(?<=[a-z])L")
 Pairs = tuple[tuple[int, int], ...]
 
 
-def flip_pairs_from_names(names: Sequence[str]) -> Pairs:
+def flip_pairs_from_names(names: Sequence[str], *, any_case: bool = False) -> Pairs:
     """Return the (left, right) pairs of keypoints that their names indicate, such as earL and earR.
 
     68 keypoints are taken for those of a face, whatever their names.
+
+    ``any_case`` also pairs names such as LEFT_WRIST. For ``fit``, `infer_mirroring` decides on
+    those, and one that has begun can only go on with the same pairs.
     """
     if len(names) == len(FACE_NAMES):
         return FACE_FLIPS
     pairs: dict[int, int] = {}
-    for find_partners in (_find_by_markers, _find_in_any_case):
+    finders = (_find_by_markers, _find_in_any_case) if any_case else (_find_by_markers,)
+    for find_partners in finders:
         for index, name in enumerate(names):
             partner = next(find_partners(name, names), None)
             # a keypoint has one partner

@@ -35,7 +35,8 @@ from registry.type_aliases import PathLike
 NewColumns = dict[str, Callable[[list[str]], str]]  # by title, what gives the cell of a row
 
 ZERO_SCORE = "1e-9"  # an exact 0 would make the point missing
-_VISIBILITY = ("visibility", "vis", "v", "conf", "c", *SCORE_TITLES)
+NUM_HAND_LANDMARKS = 21
+_VISIBILITY = ("visibility", "vis", "v", "conf", "c", "prob", "probability", *SCORE_TITLES)
 _PRESENCE = ("presence", "p")
 _KEYPOINT_TITLES = (
     *("keypoint", "keypointname", "landmarkname", "jointname", "landmark", "joint"),
@@ -68,16 +69,18 @@ def read_pose_table(path: PathLike) -> Labels:
         new_titles, columns = _plan_long(titles, keypoint)
     else:
         new_titles, columns = _plan_wide(titles)
-    has_visibility = any(title.endswith("score") for title in columns)
+    scores = {title: column for title, column in columns.items() if title.endswith("score")}
     has_depth = any(re.fullmatch(r"z\d*|.*\d\W?z", key) for key in roles)
 
     labels = None
-    if not has_visibility:
-        with suppress(ValueError):  # a fault other than in the names of images recurs below
-            labels = parse_table(open_table(path))
+    # An ordinary label file keeps its names and instances, whatever further columns it has.
+    with suppress(ValueError):  # a fault other than in the names of images recurs below
+        plain = open_table(path)
+        labels = parse_table(_extend(plain, titles, scores) if scores else plain)
     if labels is None:
-        labels = _without_unset_scores(parse_table(_extend(table, new_titles, columns)))
-    return replace(labels, format=MEDIAPIPE) if has_visibility or has_depth else labels
+        labels = parse_table(_extend(table, new_titles, columns))
+    labels = _without_unset_scores(labels)
+    return replace(labels, format=MEDIAPIPE) if scores or has_depth else labels
 
 
 def _plan_wide(titles: Sequence[str]) -> tuple[list[str], NewColumns]:
@@ -189,4 +192,6 @@ def _without_unset_scores(labels: Labels) -> Labels:
     if labels.scores is None:
         return labels
     is_set = (labels.scores > np.float32(ZERO_SCORE)).any(axis=0)
+    if is_set.any() and (~is_set).sum() < NUM_HAND_LANDMARKS:  # these are hidden throughout
+        return labels
     return replace(labels, scores=np.where(is_set, labels.scores, np.nan))

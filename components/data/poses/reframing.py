@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 import numpy as np
@@ -54,7 +55,13 @@ def measure_geometry(clips: FrameStore | FileFrames, image_size: ImageSize) -> F
     chosen = range(0, len(clips.lengths), len(clips.lengths) // MAX_CLIPS + 1)
     if isinstance(clips, FileFrames):
         record = clips.describe_framing()
-        size = _typical_size([clips.original_size(clip, 0) for clip in chosen])
+        sizes = []
+        for clip in chosen:
+            with suppress(OSError, ValueError):  # reported if the frame is ever read
+                sizes.append(clips.original_size(clip, 0))
+        if not sizes:
+            return None
+        size = _typical_size(sizes)
         return FrameGeometry(size, record["fit"], record.get("crop"), aspect_of(image_size))
     if clips.crop_scale is None and not clips.has_whole_frames:
         return None

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import compress
 
 import numpy as np
 
+from components.data.formats.labels import Labels
 from registry.runtime import shell
 from registry.type_aliases import Array
 
@@ -14,6 +16,13 @@ MAX_UNSURE_SHARE = 0.9  # a keypoint that is unsure more often would leave next 
 MIN_KEPT_SHARE = 0.5  # of the poses; below it, fewer keypoints are suggested
 MIN_PERCENT_SCORE = 10  # scores that go beyond it are percentages
 MAX_NAMED = 3
+
+
+def normalize_scores(labels: Labels) -> Labels:
+    """Return the poses of one file with scores from 0 to 1, if it has them in percent."""
+    if labels.scores is None or not (labels.scores > MIN_PERCENT_SCORE).any():
+        return labels
+    return replace(labels, scores=labels.scores / 100)
 
 
 def select_poses(
@@ -25,7 +34,7 @@ def select_poses(
 
     Args:
         xy: (N, K, 2), NaN where missing.
-        scores: (N, K) from 0 to 1 or in percent; NaN where not stated.
+        scores: (N, K) from 0 to 1; NaN where not stated.
         names: of the K keypoints.
         min_score: a keypoint with a lower score is unsure.
         source: for the error message.
@@ -34,8 +43,7 @@ def select_poses(
         ValueError: no pose is complete.
     """
     is_missing = np.isnan(xy[..., 0])
-    threshold = 100 * min_score if (scores > MIN_PERCENT_SCORE).any() else min_score
-    is_unsure = (scores < threshold) & ~is_missing
+    is_unsure = (scores < min_score) & ~is_missing
     advice = _suggest_keypoints(is_missing | is_unsure, names)
     is_complete: Array = ~np.any(is_missing, axis=1)
     if not is_complete.any():

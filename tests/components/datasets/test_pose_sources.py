@@ -107,7 +107,10 @@ def test_the_numbers_of_mediapipe_become_names_unless_an_argument_uses_them(firs
 
 @pytest.mark.parametrize("pair", ["LEFT_HEEL RIGHT_HEEL", "L_ELBOW R_ELBOW", "lAnkle rAnkle"])
 def test_sides_in_any_case(pair):
-    assert flip_pairs_from_names(["NOSE", *pair.split()]) == ((1, 2),)
+    names = ["NOSE", *pair.split()]
+    file = write_poses(FRACTIONS[:, :3], names=names)
+    assert Poses(source=file, skeleton="auto").flip_pairs == ((1, 2),)
+    assert not flip_pairs_from_names(names)  # or a fit of 0.7.0 would not resume
 
 
 @pytest.mark.parametrize(("score", "count", "kept"), [(0, 17, 3), (0.01, 17, 3), (0.01, 20, 20)])
@@ -164,3 +167,38 @@ def test_unusable_files_of_openpose(lengths, error):
     write_openpose(0, map(np.ones, lengths))
     with pytest.raises(ValueError, match=error):
         Poses(source=".", size=SIZE)
+
+
+def test_a_long_label_file_keeps_its_names_and_poses_beside_further_columns():
+    header = ["frame", "keypoint", "x", "y", "visibility", "type", "tracking_state"]
+    rows = [[n, NAMES[k], *PIXELS[n, k], int(n > 0), "joint", k % 2] for n, k in np.ndindex(20, 5)]
+    assert_poses(Poses(source=write_rows([header, *rows]), size=SIZE, select=NAMES), EXPECTED[1:])
+
+
+@pytest.mark.parametrize("score", ["visibility", "prob"])
+def test_one_keypoint_that_is_never_visible_gets_a_warning(score):
+    values = with_columns(FRACTIONS, 0.9)
+    values[:, 0, 2] = 0
+    assert "nose in 20" in remarks(Poses(source=write_poses(values, axes=("x", "y", score))))
+
+
+def test_each_file_has_its_own_scale_of_scores():
+    write_poses(with_columns(FRACTIONS[:8], 0.9), "all/1.csv", axes="xyc")
+    write_poses(with_columns(FRACTIONS[8:], [[90]] * 11 + [[5]]), "all/2.csv", axes="xyc")
+    assert_poses(Poses(source="all"), EXPECTED[:-1])
+
+
+def test_a_size_is_for_those_of_several_files_that_state_none():
+    header = ["width", "height", *(f"{name}_{axis}" for name in NAMES for axis in "xy")]
+    write_rows([header, *([128, 128, *2 * xy.ravel() + 0.5] for xy in PIXELS[:8])], "all/1.csv")
+    write_poses(PIXELS[8:], "all/2.csv")
+    assert_poses(Poses(source="all", size=SIZE))
+
+
+def test_the_reader_of_a_subclass_gets_its_folder():
+    class OwnPoses(Poses):
+        def _read(self, source, split):
+            return super()._read(f"{source}/poses.csv", split)
+
+    write_poses(PIXELS, "all/poses.csv")
+    assert_poses(OwnPoses(source="all", size=SIZE))

@@ -1,7 +1,9 @@
 """Before its first step, a run frames its poses, and says what it leaves out or doubts."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
+import cv2
 import numpy as np
 import pytest
 
@@ -12,7 +14,7 @@ from registry import load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import match_prior_to_frames
-from tests.support.prior_poses import SIZE, make_poses, read_all, write_clip, write_poses
+from tests.support.prior_poses import NAMES, SIZE, make_poses, read_all, write_clip, write_poses
 from zoo.cli import main
 
 POSES = make_poses()
@@ -156,3 +158,37 @@ def test_two_recordings_in_one_folder_get_a_warning_if_frames_are_paired(name, s
     assert warning in check()[1]
     assert warning in check(CLIPS)[1]
     assert not check(FRAMES | {"pair": "same"})[1]
+
+
+def test_sparse_frames_are_no_cut_but_photographs_are_no_clip():
+    for t in range(14):  # the scene is new in every other frame, and the light in between
+        write_clip("clips", 1, box=(9, 9, 8), name=f"{t:02d}", scene=t // 2)
+        file = f"clips/{t:02d}.png"
+        cv2.imwrite(file, cv2.convertScaleAbs(cv2.imread(file), beta=50 * (t % 2)))
+    assert not check()[1]
+    for t in range(14):
+        noise = np.random.default_rng(t).integers(0, 256, (16, 16), np.uint8)
+        cv2.imwrite(f"clips/{t:02d}.png", cv2.resize(noise, (192, 192)))
+    assert "unrelated photographs" in check(FRAMES | {"image_size": 192})[1]
+
+
+@pytest.mark.parametrize(("shift", "side"), [(13, "right"), (-15, "left")])
+def test_poses_that_still_overlap_the_subject_are_beside_it(shift, side):
+    write_clip("clips", 5, box=(18, 16, 8), step=5)
+    xy = POSES + np.repeat([[-8, 0], [0, 0], [8, 0]], (2, 16, 2), axis=0)[:, None]
+    assert not check(prior=poses_of(xy))[1]
+    assert f"to the {side} of" in check(prior=poses_of(np.add(xy, (shift, 0))))[1]
+
+
+def test_an_animal_with_wrists_need_not_be_upright():
+    write_clip("clips")
+    prior = poses_of(POSES)
+    write_poses(POSES[..., ::-1], names=(*NAMES[:-1], "tail"))
+    assert not check(prior=prior)[1]
+
+
+def test_a_damaged_frame_that_a_run_may_never_read_does_not_stop_the_checks():
+    write_clip("clips/a")
+    write_clip("clips/b")
+    Path("clips/b/000.png").write_bytes(b"no image")
+    assert "2 clips" in check(prior=poses_of(POSES))[0].data_descriptions["train"]
