@@ -24,6 +24,7 @@ from registry.composition.published import infer_as_published
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
+from registry.framing import unwrap_dataset
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 
@@ -177,7 +178,8 @@ def measure_dataset(
     if not all(math.isfinite(value) for row in quantiles.values() for value in row):
         return None
     rounded = {k: [float(f"{value:.5g}") for value in row] for k, row in quantiles.items()}
-    crop_scale = getattr(dataset, "crop_scale", None)
+    crop_scale = getattr(unwrap_dataset(dataset), "crop_scale", None)
+    crop_scale = getattr(dataset, "crop_scale", crop_scale)
     num_images = sum(map(len, next(iter(statistics.values()), [])))
     return OodDetector(num_images, rounded, crop_scale) if rounded else None
 

@@ -26,6 +26,7 @@ from zoo.annotate.merging import merge_edit
 from zoo.fewshot.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
 from zoo.fewshot.label_table import (
     LABELS_FILE,
+    MIN_LABELLED_FRAMES,
     FrameId,
     back_up_point,
     find_backup,
@@ -110,6 +111,8 @@ class LabelProject:
         self.backups: list[Path] = []
         placed = {j for xy in self.instances.values() for j in np.isfinite(xy).nonzero()[1]}
         new = {name for j, name in enumerate(self.names) if j not in placed}
+        if len(frames) < MIN_LABELLED_FRAMES:  # so few frames may all hide a point
+            new = set()
         unchecked = {frame: set(new) for frame in frames}
         copies = first_copies(self.data, locate_frames(self.data, self.data.labelled))
         for frame, stored in read_unchecked(self.data, {*frames, *copies}).items():

@@ -69,8 +69,9 @@ def create_server(
             self.send_header("Content-Type", content_type)
             self.send_header("Content-Length", str(len(data)))
             self.send_header("Cache-Control", "no-store")
-            self.end_headers()
-            self.wfile.write(data)
+            with contextlib.suppress(ConnectionError):  # the page was closed meanwhile
+                self.end_headers()
+                self.wfile.write(data)
 
         def parse_request(self) -> bool:
             if not super().parse_request():

@@ -131,7 +131,7 @@ def run(
         run_server(server, browser=not no_browser)
     count = len(session.points)
     lines = [
-        f"{session.file}: {count} frames have points",
+        f"{session.file}: {count} {'frame has' if count == 1 else 'frames have'} points",
         *(f"{file}: the labels of a removed point" for file in session.backups),
     ]
     if session.empty:

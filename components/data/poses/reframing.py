@@ -130,9 +130,11 @@ def _crop_to_subjects(xy: Array, size: tuple[int, int], frames: FrameGeometry) -
     assert frames.crop_scale is not None
     centres = (xy.min(axis=1) + xy.max(axis=1)) / 2
     lengths = np.ptp(xy, axis=1).max(axis=1, keepdims=True).clip(1)
-    candidates = [np.array([source_window(size, "crop", None)])]
+    candidates = []
     if _has_shape(size, frames.size):
-        candidates.insert(0, _find_nearest_crops(centres, size, frames))
+        candidates.append(_find_nearest_crops(centres, size, frames))
+    if _has_shape(size, frames.size) or _has_shape(size, (1, 1)):
+        candidates.append(np.array([source_window(size, "crop", None)]))
     for windows in candidates:
         offsets = np.abs((centres - windows[:, :2]) / windows[:, 2:] - 0.5).max(axis=1)
         length = np.median(lengths / windows[:, 2:3])

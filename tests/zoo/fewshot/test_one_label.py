@@ -189,6 +189,7 @@ def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     assert stage["iterations"] == 3
     assert model.predict(torch.rand(1, 3, 64, 64)).landmarks.xy.isfinite().all()
     state = AnnotationSession(data, model=str(out)).handle_request("/state", None)
+    assert not state["incomplete"]  # such frames would open first
     assert f"clip/{state['proposed'][0][1]:06d}" == result["next_frame"] != "clip/000020"
 
     assert zoo.fit(data, out, options=options).next_frame == result["next_frame"]
