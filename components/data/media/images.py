@@ -52,6 +52,7 @@ _HEADER_PARSERS: dict[bytes, Callable[[Path], Image.Image]] = {
     b"P": PpmImagePlugin.PpmImageFile,
 }
 _EXIF_ORIENTATION = 0x0112
+_HEIF_WHITE_LEVEL = 2**16  # the plugin scales 10 and 12 bits to 16
 
 
 def read_image(path: str | os.PathLike[str]) -> Frame:
@@ -132,6 +133,9 @@ def _decode_heif(path: Path) -> Frame:
     parser = _import_heif_parser(path)
     try:
         with parser(path) as image:
+            if image.mode.startswith("I;16"):  # deep grey, which Pillow would clip to 8 bits
+                grey = to_uint8(np.asarray(image), _HEIF_WHITE_LEVEL)
+                return np.repeat(grey[..., None], 3, axis=-1)
             return np.array(image.convert("RGB"))
     except (*PILLOW_ERRORS, RuntimeError) as error:
         raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
