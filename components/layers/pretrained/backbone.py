@@ -30,6 +30,7 @@ HUB_LICENSES = {
 # pattern -> replacement, from the names of transformers' Dinov2Model to those of timm
 DINOV2_NAMES = {
     r"^embeddings\.cls_token": "cls_token",
+    r"^embeddings\.register_tokens": "reg_token",
     r"^embeddings\.position_embeddings": "pos_embed",
     r"^embeddings\.patch_embeddings\.projection": "patch_embed.proj",
     r"^encoder\.layer": "blocks",
@@ -202,6 +203,10 @@ def _rename_dinov2(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
             key = re.sub(pattern, replacement, key)
         renamed[key] = tensor
     renamed.pop("embeddings.mask_token", None)  # only used in pretraining
+    if "reg_token" in renamed:  # timm then has positions for the patches only
+        positions = renamed["pos_embed"]
+        renamed["cls_token"] = renamed["cls_token"] + positions[:, :1]
+        renamed["pos_embed"] = positions[:, 1:]
     for key in [key for key in renamed if ".query." in key]:
         parts = [renamed.pop(key.replace("query", part)) for part in ("query", "key", "value")]
         renamed[key.replace("query", "qkv")] = torch.cat(parts)

@@ -39,11 +39,13 @@ def test_the_real_dinov2_gives_the_features_of_transformers():
         torch.testing.assert_close(found, wanted, atol=1e-3, rtol=1e-3)
 
 
+@pytest.mark.parametrize(("name", "registers"), [("Dinov2", 0), ("Dinov2WithRegisters", 4)])
 @torch.no_grad()
-def test_a_file_of_transformers_gets_the_names_of_timm(tmp_path):
+def test_a_file_of_transformers_gets_the_names_of_timm(name, registers, tmp_path):
     transformers = pytest.importorskip("transformers")
     sizes = dict(hidden_size=8, num_hidden_layers=2, num_attention_heads=2)
-    theirs = transformers.Dinov2Model(transformers.Dinov2Config(image_size=28, **sizes)).eval()
+    config = getattr(transformers, f"{name}Config")(image_size=28, patch_size=14, **sizes)
+    theirs = getattr(transformers, f"{name}Model")(config).eval()
     torch.manual_seed(0)
     for parameter in theirs.parameters():
         parameter.normal_(std=0.3)
@@ -52,7 +54,15 @@ def test_a_file_of_transformers_gets_the_names_of_timm(tmp_path):
         tmp_path / "model.safetensors"
     )
     ours = timm.models.VisionTransformer(
-        img_size=28, patch_size=14, embed_dim=8, depth=2, num_heads=2, init_values=1, num_classes=0
+        img_size=28,
+        patch_size=14,
+        embed_dim=8,
+        depth=2,
+        num_heads=2,
+        init_values=1,
+        num_classes=0,
+        reg_tokens=registers,
+        no_embed_class=registers > 0,
     )
     ours.load_state_dict(read_backbone_weights(tmp_path / "model.safetensors"))
     image = noise(2, 3, 28, 28)
