@@ -17,7 +17,9 @@ width = 64
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/autolink", num_landmarks=num_landmarks, width=width),
+    encoder=dict(
+        type="encoders/autolink", num_landmarks=num_landmarks, width=width, init="kaiming"
+    ),
     bottleneck=dict(type="bottlenecks/gaussian", grid="corners"),
     rasterizer=dict(
         type="rasterizers/edge_graph",

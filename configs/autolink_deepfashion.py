@@ -6,7 +6,7 @@ needs annotations that the dataset does not have, so none is computed.
 Data: the In-shop Clothes Retrieval Benchmark in data/deepfashion (Img/img/WOMEN/...), or the
 flattened names of pose transfer; mmlab.ie.cuhk.edu.hk/projects/DeepFashion.html. Full-body
 photographs, not mirrored.
-16 landmarks are our choice. Everything else as in autolink_celeba.py.
+16 landmarks and the thickness are our choice. Everything else as in autolink_celeba.py.
 Hardware: one GPU, 16 GB or more; hours are not published.
 Text differs: as listed in autolink_celeba.py.
 """
@@ -16,7 +16,8 @@ _base_ = "autolink_taichi.py"
 num_landmarks = 16
 
 model = dict(
-    encoder=dict(num_landmarks=num_landmarks), rasterizer=dict(num_landmarks=num_landmarks)
+    encoder=dict(num_landmarks=num_landmarks),
+    rasterizer=dict(num_landmarks=num_landmarks, thickness=1e-3),
 )
 data = dict(
     train=dict(

@@ -8,7 +8,8 @@ before the regressor is fitted again.
 Data: human_images.tar.gz of github.com/YutingZhang/lmdis-rep, unpacked to data/simple_h36m, with
 its background. Without it (use_mask=True) the authors train without mirroring and warn that
 training may diverge.
-16 landmarks are our choice. Everything else as in autolink_celeba.py.
+16 landmarks are our choice; the thickness is that of the released model with 32.
+Everything else as in autolink_celeba.py.
 Hardware: one GPU, 16 GB or more; hours are not published.
 Text differs: as listed in autolink_celeba.py.
 Code differs: its list of left and right joints pairs joint 21 with 28 instead of 29, and leaves out
@@ -21,13 +22,15 @@ width = 64
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/autolink", num_landmarks=num_landmarks, width=width),
+    encoder=dict(
+        type="encoders/autolink", num_landmarks=num_landmarks, width=width, init="kaiming"
+    ),
     bottleneck=dict(type="bottlenecks/gaussian", grid="corners"),
     rasterizer=dict(
         type="rasterizers/edge_graph",
         num_landmarks=num_landmarks,
         image_size=image_size,
-        thickness=1e-3,
+        thickness=7.5e-5,
         rate=512.0,
         grid="corners",
     ),

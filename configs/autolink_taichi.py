@@ -5,7 +5,7 @@ Outlines by Linking Keypoints, NeurIPS 2022. Its score sums the errors of joints
 network found; the dataset has none, so none is computed.
 Data: keypoint-zoo prepare taichi --raw FOLDER makes data/taichi from an mp4 or a folder of frames
 per chunk, called <video>#<start>#<end>.mp4.
-10 landmarks are our choice. Everything else as in autolink_celeba.py.
+10 landmarks and their thickness are those of a released model. All else as in autolink_celeba.py.
 Hardware: one GPU, 16 GB or more; hours are not published.
 Text differs: as listed in autolink_celeba.py.
 """
@@ -16,13 +16,15 @@ width = 64
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/autolink", num_landmarks=num_landmarks, width=width),
+    encoder=dict(
+        type="encoders/autolink", num_landmarks=num_landmarks, width=width, init="kaiming"
+    ),
     bottleneck=dict(type="bottlenecks/gaussian", grid="corners"),
     rasterizer=dict(
         type="rasterizers/edge_graph",
         num_landmarks=num_landmarks,
         image_size=image_size,
-        thickness=1e-3,
+        thickness=5e-4,
         rate=512.0,
         grid="corners",
     ),

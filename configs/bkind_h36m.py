@@ -4,7 +4,8 @@ Paper: Sun et al., Self-Supervised Keypoint Discovery in Behavioral Videos, CVPR
 image side over 32 joints (recalled, not checked).
 Data: human_images.tar.gz of github.com/YutingZhang/lmdis-rep, unpacked to data/simple_h36m. Its
 crops follow the person, so the background is black here: otherwise it would differ between frames,
-too. The official code cuts both frames of a pair out of Human3.6M with one box.
+too. The official code cuts both frames of a pair out of Human3.6M with one box, and its config has
+10 landmarks.
 ResNet50 (timm) and VGG19 (torchvision) start from ImageNet weights, downloaded once.
 Hardware: one GPU; 30 epochs of 32 pairs per step officially, 200 000 iterations are our choice.
 Text differs: as listed in bkind_calms21.py, with the differences of the official code.

@@ -8,6 +8,7 @@ No reference outputs: the official repository does not parse, has no evaluation 
 hyper-parameters only for cropped people without background. Part maps and appearance are shaped by
 covariances, as in the paper; the code's default is circles:
 model.bottleneck.covariance=fixed model.bottleneck.variance=0.01 model.rasterizer.scale=1.
+The code zooms in on 0.8 of the image's side, in training and in prediction; here neither does.
 The optional critic of patches is left out.
 Each item is two images and one more view of the first.
 Hardware: one GPU; hours and iterations are not published; 300 000 is our choice. The batch size is
@@ -72,8 +73,8 @@ data = dict(
     transforms=(
         dict(
             type="transforms/tps_pair",
-            source_warp=dict(type="warps/tps_solved"),
-            driving_warp=dict(type="warps/tps_solved"),
+            source_warp=dict(type="warps/tps_solved", scale=1.0),
+            driving_warp=dict(type="warps/tps_solved", scale=1.0),
         ),
         dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_solved", scale=1.0)),
         dict(type="transforms/appearance_pair"),

@@ -40,8 +40,8 @@ data = dict(
     transforms=(
         dict(
             type="transforms/tps_pair",
-            source_warp=dict(type="warps/tps_solved"),
-            driving_warp=dict(type="warps/tps_solved"),
+            source_warp=dict(type="warps/tps_solved", scale=1.0),
+            driving_warp=dict(type="warps/tps_solved", scale=1.0),
         ),
         dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_solved", scale=1.0)),
         dict(type="transforms/appearance_pair"),

@@ -5,6 +5,7 @@ It reports an L1 of 0.025 for reconstruction from the first frame (recalled, not
 Data: data/bair, as in fomm_bair.py.
 15 epochs of 42 880 clips (that number is from memory, not from our sources). Unlike on other data,
 drawn landmarks are normalised by their sum, and the moved source is compared with the target, too.
+Code differs: on BAIR it does not reverse pairs in time, as with data.transforms.0.time=False.
 Conventions of the published code: corner-aligned coordinates and sampling (torch 0.4.1), both
 images through the detector at once, and landmarks that also learn through the critic.
 Hardware: one GPU; the authors' README says four hours.

@@ -5,9 +5,8 @@ AKD 5.58, MKR 0.027, AED 0.152 (recalled, not checked; all but L1 need other net
 metrics/keypoint_distance, metrics/embedding_distance).
 Data: keypoint-zoo prepare taichi --raw FOLDER makes data/taichi from an mp4 or a folder of frames
 per chunk, called <video>#<start>#<end>.mp4; one item per video.
-Built from the paper's description alone: what it leaves open (widths, batch, iterations) is that of
-the first order motion model, fomm_taichi.py, here with half-pixel coordinates. There is no
-converter.
+Code differs: as listed in mraa_vox.py, with 150 pairs per video and epoch (here the schedule and
+the batch of fomm_taichi.py). There is no converter.
 Its landmarks are regions: landmarks.cov says how each is rotated and stretched. Animation copies
 poses or follows them relative to a first frame; the paper's network that separates a region's shape
 from its pose is not here.
@@ -17,5 +16,6 @@ Text differs: as listed in mraa_vox.py.
 
 _base_ = "mraa_vox.py"
 
+model = dict(encoder=dict(padding=0))
 data = dict(train=dict(root="data/taichi"), test=dict(root="data/taichi"))
 train = dict(batch_size=30)

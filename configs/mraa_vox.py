@@ -5,8 +5,10 @@ AKD 1.28, AED 0.133 (recalled, not checked; all but L1 need other networks:
 metrics/keypoint_distance, metrics/embedding_distance).
 Data: keypoint-zoo prepare vox --raw FOLDER makes data/vox from an mp4 or a folder of frames per
 video, called <person>#<video>#<start>#<end>.mp4; one item per person.
-Built from the paper's description alone: what it leaves open (widths, batch, iterations) is that of
-the first order motion model, fomm_vox.py, here with half-pixel coordinates. There is no converter.
+Widths, losses, transforms and rates are those of the official config. There is no converter.
+Code differs: 100 epochs of 75 pairs per person, in batches of 14 without synchronised batch norm
+(here the schedule and the batch of fomm_vox.py); five plain blocks predict the background's motion
+(a ResNet). Coordinates are half-pixel ones here.
 Its landmarks are regions: landmarks.cov says how each is rotated and stretched. Animation copies
 poses or follows them relative to a first frame; the paper's network that separates a region's shape
 from its pose is not here.
@@ -41,13 +43,20 @@ model = dict(
         max_width=1024,
         depth=5,
         variance=0.01,
+        draw_regions=True,
     ),
     background=dict(
         type="motions/background",
         encoder=dict(type="encoders/resnet", width=2 * width, in_channels=6),
     ),
     decoder=dict(
-        type="decoders/occlusion_aware", width=2 * width, max_width=512, num_down_blocks=2, blocks=6
+        type="decoders/occlusion_aware",
+        width=2 * width,
+        max_width=512,
+        num_down_blocks=2,
+        blocks=6,
+        blend=True,
+        skips=True,
     ),
 )
 losses = dict(

@@ -22,7 +22,7 @@ model = dict(
 )
 losses = dict(
     alignment=dict(type="losses/alignment", weight=(image_size / 4) ** 2),
-    diversity=dict(type="losses/diversity", weight=500.0, patch=4),
+    diversity=dict(type="losses/diversity", weight=500.0, patch=4, both_views=True),
 )
 data = dict(
     train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size),

@@ -6,7 +6,8 @@ Data: aligned CelebA and MAFL in data/celeba, as described in components/dataset
 regressor has no intercept and the centre as its origin.
 As in the official code except: images are not padded, so its constants are rescaled; batch norm has
 the usual statistics; the second hourglass and the decoder have the detector's widths; maps of the
-decoder as in rasterizers/shares.
+decoder as in rasterizers/shares; brightness is scaled, so that only middle grey changes by the
+official 32 / 255.
 Hardware: one GPU; 300 000 iterations are our choice, a third for each learning rate.
 Text differs: not compared, no copy at hand.
 """
@@ -38,7 +39,14 @@ data = dict(
     fit=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, split="mafl_train"),
     test=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, split="mafl_test"),
     transforms=[
-        dict(type="transforms/color_jitter"),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.25,
+            contrast=0.5,
+            saturation=0.0,
+            hue=0.0,
+            pair=True,
+        ),
         dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets")),
     ],
     workers=8,

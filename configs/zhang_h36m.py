@@ -62,7 +62,14 @@ data = dict(
         type="datasets/simple_h36m", root="data/simple_h36m", image_size=image_size, split="test"
     ),
     transforms=[
-        dict(type="transforms/color_jitter"),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.25,
+            contrast=0.5,
+            saturation=0.0,
+            hue=0.0,
+            pair=True,
+        ),
         dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets")),
     ],
     workers=8,

@@ -41,7 +41,14 @@ data = dict(
     val=dict(type="datasets/puppets", split="test", seed=1, clips=8, image_size=image_size),
     test=dict(type="datasets/puppets", split="test", clips=64, image_size=image_size),
     transforms=[
-        dict(type="transforms/color_jitter"),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.25,
+            contrast=0.5,
+            saturation=0.0,
+            hue=0.0,
+            pair=True,
+        ),
         dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets")),
     ],
 )

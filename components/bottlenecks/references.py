@@ -24,7 +24,8 @@ class References(nn.Module):
     Args:
         num_landmarks: K; 50 for each annotated keypoint in DVE.
         in_channels: C, dimension of a descriptor.
-        scale: norm to which descriptors are scaled; 20 in the official code.
+        scale: norm to which descriptors are scaled; None leaves them as they are. The official
+            code has 20 for its hourglass, and None for its small network.
 
     Shapes:
         maps (B, C, h, w) -> Landmarks with xy (B, K, 2), prob (B, K, h, w),
@@ -39,7 +40,7 @@ class References(nn.Module):
     reads: Ports = (Port("maps", channels="in_channels", layout="map"),)
     fills = ("prob", "descriptors", "references")
 
-    def __init__(self, *, num_landmarks: int, in_channels: int, scale: float = 20.0) -> None:
+    def __init__(self, *, num_landmarks: int, in_channels: int, scale: float | None = 20.0) -> None:
         super().__init__()
         self.references = nn.Parameter(torch.randn(num_landmarks, in_channels))
         self.scale = scale
@@ -59,6 +60,8 @@ class References(nn.Module):
         )
 
     def _normalize(self, vectors: Tensor, dim: int) -> Tensor:
+        if self.scale is None:
+            return vectors
         return self.scale * nn.functional.normalize(vectors, dim=dim)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:

@@ -9,12 +9,13 @@ import numpy as np
 
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
-from components.data.media.resize import fit_affine, fit_image, fit_size, to_normalized
+from components.data.media.resize import check_crop, fit_affine, fit_image, fit_size, to_normalized
 from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
 SPLITS = ("train", "mafl_train", "mafl_test")
+ALIGNED_SIZE = (178, 218)
 
 
 @DATASETS.register_module("datasets/celeba")
@@ -31,10 +32,11 @@ class CelebA:
             of MAFL's training set; "mafl_train" is the rest of MAFL's training set, for fitting
             regressors; "mafl_test" is MAFL's test set.
         image_size: side of the square images.
+        crop: (left, top, width, height) in the 178 x 218 pixels of a file, in place of that centre.
 
     Raises:
         FileNotFoundError: part of the data is missing; the message says where to get it.
-        ValueError: an unknown split, or a listed image without landmarks.
+        ValueError: an unknown split, a crop beyond the image, or a listed image without landmarks.
 
     Source: imm sec 4; factorized sec 4; factorized table 2
     Differs: the splits are those of IMM's official code: regressors are fitted on nine tenths of
@@ -47,18 +49,23 @@ class CelebA:
     edges = ((0, 2), (1, 2), (2, 3), (2, 4), (3, 4))
     flip_pairs = ((0, 1), (3, 4))
 
+    crop: tuple[int, int, int, int] | None = None  # for pickles of earlier releases
+
     def __init__(
         self,
         *,
         root: str,
         split: Literal["train", "mafl_train", "mafl_test"] = "train",
         image_size: int = 128,
+        crop: tuple[int, int, int, int] | None = None,
     ) -> None:
         if split not in SPLITS:
             raise ValueError(
                 f"datasets/celeba: split={split!r} must be one of {', '.join(SPLITS)}."
             )
         self.root, self.split, self.image_size = Path(root), split, image_size
+        check_crop(crop, ALIGNED_SIZE, "datasets/celeba: crop")
+        self.crop = crop
         folders = sorted(f for f in self.root.glob("Img/img_align_celeba*") if f.is_dir())
         if not folders:
             raise FileNotFoundError(
@@ -129,7 +136,8 @@ class CelebA:
 
     def keypoints(self, index: int) -> Array:
         """Return the five points of a face, (5, 2) float32, without decoding the image."""
-        uncropped = to_normalized(self._points[index], fit_affine(self._original_size(index)))
+        affine = fit_affine(self._original_size(index), crop=self.crop)
+        uncropped = to_normalized(self._points[index], affine)
         points: Array = uncropped * np.float32(self._resize_size / self.image_size)
         return points
 
@@ -140,7 +148,7 @@ class CelebA:
     @property
     def _resize_size(self) -> int:
         """Side before the centre crop; it exceeds `image_size` by an even number."""
-        return self.image_size + 2 * (self.image_size // 8)
+        return self.image_size + (0 if self.crop else 2 * (self.image_size // 8))
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one face as target and source; `rng` is unused.
@@ -149,8 +157,8 @@ class CelebA:
             (5,) float32, 1 in the image; size (2,) float32, width and height of the centre that is
             used, in pixels of the file; name "<split>/<file without suffix>".
         """
-        margin = self.image_size // 8
-        resized = fit_image(read_image(self._path(index)), self._resize_size)[0]
+        margin = (self._resize_size - self.image_size) // 2
+        resized = fit_image(read_image(self._path(index)), self._resize_size, crop=self.crop)[0]
         target = resized[
             margin : margin + self.image_size, margin : margin + self.image_size
         ].copy()
@@ -160,7 +168,7 @@ class CelebA:
             "source": target.copy(),
             "keypoints": points,
             "visible": (np.abs(points) <= 1).all(axis=1).astype(np.float32),
-            "size": fit_size(self._original_size(index))
+            "size": fit_size(self._original_size(index), crop=self.crop)
             * np.float32(self.image_size / self._resize_size),
             "name": f"{self.split}/{Path(self.files[index]).stem}",
         }

@@ -30,6 +30,7 @@ class OcclusionAware(nn.Module):
         align_corners: convention of the sampler.
         blend: use the warped source itself where it is visible, and let the network inpaint only
             the rest; a short run can then concentrate on motion.
+        skips: at each level up, likewise use the warped features of the way down (MRAA).
 
     Shapes:
         source (B, 3, H, W), Motion with grid (B, h, w, 2), visibility (B, 1, h, w) or None
@@ -37,8 +38,10 @@ class OcclusionAware(nn.Module):
     Range:
         [0, 1]
     Source: fomm eq 8; fomm eq 9; fomm sec 3.2; fomm sec B
-    Differs: ``blend`` is ours; the official network generates every pixel
+    Differs: ``blend`` and ``skips`` are MRAA's; FOMM's network generates every pixel
     """
+
+    skips = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -49,6 +52,7 @@ class OcclusionAware(nn.Module):
         blocks: int = 6,
         align_corners: bool = False,
         blend: bool = False,
+        skips: bool = False,
     ) -> None:
         super().__init__()
         widths = [min(max_width, width * 2**i) for i in range(num_down_blocks + 1)]
@@ -59,11 +63,14 @@ class OcclusionAware(nn.Module):
         self.ups = nn.Sequential(*(Up(a, b) for a, b in pairwise(widths[::-1])))
         self.last = Conv2d(width, 3, 7, padding=3)
         self.align_corners, self.blend = align_corners, blend
+        self.skips = skips
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
         """Blend only if the motion says where the source is visible."""
-        return {} if "motion.visibility" in sizes.inputs else {"blend": False}
+        if "motion.visibility" in sizes.inputs:
+            return {}
+        return {"blend": False} | ({"skips": False} if sizes.arguments.get("skips") else {})
 
     def forward(self, source: Tensor, motion: Motion) -> Tensor:
         return self.decode(self.encode(source), motion)
@@ -72,12 +79,16 @@ class OcclusionAware(nn.Module):
         """Return the tensors to warp: features, and the image itself if ``blend``.
 
         Shapes:
-            (B, 3, H, W) -> (B, C, H / 2^n, W / 2^n) for n down blocks, maybe (B, 3, H, W)
+            (B, 3, H, W) -> (B, C, H / 2^n, W / 2^n) for n down blocks, maybe (B, 3, H, W);
+            with ``skips``, then the n larger levels, smallest first
         """
         x = F.relu(self.norm(self.first(source)))
+        levels: list[Tensor] = []
         for down in self.downs:
+            if self.skips:
+                levels.insert(0, x)
             x = down(x)
-        return [x, source] if self.blend else [x]
+        return [x, source, *levels] if self.blend else [x, *levels]
 
     def decode(self, features: list[Tensor], motion: Motion) -> Tensor:
         """Return the image decoded from warped features.
@@ -88,13 +99,21 @@ class OcclusionAware(nn.Module):
         x = self.deform(features[0], motion)
         if motion.visibility is not None:
             x = x * _resize(motion.visibility, x)
-        x = self.last(self.ups(self.blocks(x)))
-        inpainted = at_least_float32(x).sigmoid()
-        if not self.blend:
-            return inpainted
+        x = self.blocks(x)
+        if self.skips:
+            x = self._blend_visible(features[0], x, motion)
+            for up, level in zip(self.ups, features[-len(self.ups) :]):
+                x = self._blend_visible(level, up(x), motion)
+        else:
+            x = self.ups(x)
+        inpainted = at_least_float32(self.last(x)).sigmoid()
+        return self._blend_visible(features[1], inpainted, motion) if self.blend else inpainted
+
+    def _blend_visible(self, source: Tensor, inpainted: Tensor, motion: Motion) -> Tensor:
+        """Return the warped ``source`` (B, C, i, j) where it is visible, else ``inpainted``."""
         visibility = need(motion, "visibility", "motions/dense_motion with occlusion=True")
         mask = _resize(visibility, inpainted)
-        return mask * self.deform(features[1], motion) + (1 - mask) * inpainted
+        return mask * self.deform(source, motion) + (1 - mask) * inpainted
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
         """Return an image or a map, warped but not inpainted.

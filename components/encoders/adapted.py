@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import cast
 
 import torch
 from torch import Tensor, nn
 from torch.func import functional_call
 
-from registry.contract import Encoding
+from components.layers.conv import Conv2d
+from registry.contract import Encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
@@ -22,13 +24,21 @@ class Adapted(nn.Module):
 
     Args:
         core: the trained network.
+        num_maps: K, if the core was trained for another number of points. A new last layer then
+            mixes the core's maps into K.
+        core_maps: the number of the core's maps, which that layer needs.
 
     Shapes:
-        those of the core
+        those of the core, with maps (B, K, h, w) if K is given
     Source: sanchez sec 3
+    Differs: the official new layer replaces the core's last one, and reads its features
     """
 
-    def __init__(self, *, core: Encoder) -> None:
+    num_maps: int | None = None  # for pickles of earlier releases
+
+    def __init__(
+        self, *, core: Encoder, num_maps: int | None = None, core_maps: int | None = None
+    ) -> None:
         super().__init__()
         self.core = core
         self.fills, self.out_channels, self.in_channels = (
@@ -45,6 +55,12 @@ class Adapted(nn.Module):
         for name in self.kernel_names:
             kernel = cast(nn.Module, core).get_parameter(name).requires_grad_(False)
             self.matrices.append(torch.eye(len(kernel)))
+        self.num_maps = num_maps
+        if num_maps is not None:
+            if core_maps is None:
+                raise ValueError("num_maps needs core_maps, the number of the core's maps.")
+            self.head = Conv2d(core_maps, num_maps, 1)
+            self.out_channels = num_maps
 
     def forward(self, image: Tensor) -> Encoding:
         net, adapted = cast(nn.Module, self.core), {}
@@ -52,4 +68,6 @@ class Adapted(nn.Module):
             kernel = net.get_parameter(name)
             adapted[name] = (matrix @ kernel.flatten(1)).view_as(kernel)
         encoding: Encoding = functional_call(net, adapted, (image,))
-        return encoding
+        if self.num_maps is None:
+            return encoding
+        return replace(encoding, maps=self.head(need(encoding, "maps")))

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import pairwise
+from typing import Literal
 
 from torch import Tensor, nn
 
-from components.layers.blocks import upsample2
+from components.layers.blocks import init_convolutions, upsample2
 from components.layers.conv import Conv2d
 from registry._compat.import_paths import keep_old_names
 from registry.contract import Encoding
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
+
+NEGATIVE_SLOPE = 0.2
 
 
 @ENCODERS.register_module("encoders/autolink")
@@ -21,6 +25,7 @@ class AutoLink(nn.Module):
     Args:
         num_landmarks: K.
         width: channels of the first block, doubled by each of the next three; 64 in the paper.
+        init: initial weights: torch's, or the official ones, which are 2.4 times as large.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H / 4, W / 4), features of that size
@@ -33,7 +38,9 @@ class AutoLink(nn.Module):
 
     fills: Ports = (Port("maps", channels="num_landmarks", stride=4), "features")
 
-    def __init__(self, *, num_landmarks: int, width: int = 64) -> None:
+    def __init__(
+        self, *, num_landmarks: int, width: int = 64, init: Literal["torch", "kaiming"] = "torch"
+    ) -> None:
         super().__init__()
         self.out_channels = num_landmarks
         widths = (3, width, 2 * width, 4 * width, 8 * width)
@@ -42,6 +49,8 @@ class AutoLink(nn.Module):
             _upsample_block(8 * width, 4 * width), _upsample_block(4 * width, 2 * width)
         )
         self.head = Conv2d(2 * width, num_landmarks, 3, padding=1)
+        if init == "kaiming":
+            init_convolutions(self, partial(nn.init.kaiming_normal_, a=NEGATIVE_SLOPE))
 
     def forward(self, image: Tensor) -> Encoding:
         features = self.ups(self.downs(2 * image - 1))
@@ -60,11 +69,11 @@ class ResidualDownBlock(nn.Module):
         self.short = nn.Sequential(*_downsample_layers(inputs, outputs))
         self.long = nn.Sequential(
             *_downsample_layers(inputs, outputs),
-            nn.LeakyReLU(0.2),
+            nn.LeakyReLU(NEGATIVE_SLOPE),
             Conv2d(outputs, outputs, 3, padding=1),
             nn.BatchNorm2d(outputs),
         )
-        self.relu = nn.LeakyReLU(0.2)
+        self.relu = nn.LeakyReLU(NEGATIVE_SLOPE)
 
     def forward(self, x: Tensor) -> Tensor:
         return self.relu(self.short(x) + self.long(x))
@@ -76,7 +85,7 @@ def _downsample_layers(inputs: int, outputs: int) -> list[nn.Module]:
 
 def _upsample_block(inputs: int, outputs: int) -> nn.Sequential:
     conv = Conv2d(inputs, outputs, 3, padding=1)
-    return nn.Sequential(upsample2(), conv, nn.BatchNorm2d(outputs), nn.LeakyReLU(0.2))
+    return nn.Sequential(upsample2(), conv, nn.BatchNorm2d(outputs), nn.LeakyReLU(NEGATIVE_SLOPE))
 
 
 keep_old_names(__name__)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Literal
 
 import torch
@@ -36,6 +37,15 @@ def conv_norm_relu(
 def upsample2() -> nn.Upsample:
     """Return the bilinear x2 layer of every decoder, half-pixel centres."""
     return nn.Upsample(scale_factor=2, mode="bilinear", align_corners=False)
+
+
+def init_convolutions(module: nn.Module, fill: Callable[[torch.Tensor], object]) -> None:
+    """Draw convolution weights with a function of ``nn.init``; their biases are zero."""
+    for layer in module.modules():
+        if isinstance(layer, nn.Conv2d):
+            fill(layer.weight)
+            if layer.bias is not None:
+                nn.init.zeros_(layer.bias)
 
 
 def init_normal(module: nn.Module, std: float = 0.02) -> None:

@@ -28,6 +28,7 @@ _INPUT_NORMALIZATION = {
     "caffe": (255.0, (123.68, 116.779, 103.939), (1.0, 1.0, 1.0)),
     "signed": (2.0, (1.0, 1.0, 1.0), (1.0, 1.0, 1.0)),
     "difference": (2.0, (0.0, 0.0, 0.0), (1.0, 1.0, 1.0)),
+    "unit": (1.0, (0.0, 0.0, 0.0), (1.0, 1.0, 1.0)),
     "grey": (1.0, (114.451 / 255,), (1.0,)),  # applied to the mean of the channels
 }
 
@@ -59,9 +60,10 @@ class Perceptual(nn.Module):
             ``undivided`` is then the mean of all taps' errors before the division.
         running_start: initial running means, one per tap; None starts with the first errors.
         input_range: input normalization: ``imagenet`` mean and std, ``caffe`` 0..255 minus the
-            mean, ``signed`` [-1, 1], ``difference`` [0, 2] (BKinD); ``grey`` the mean of the
-            channels minus 114.451 / 255 (the colourisation network of IMM), with ``input`` the
-            colours 0..255. A timm model gets its own normalization; this one is for ``input``.
+            mean, ``signed`` [-1, 1], ``difference`` [0, 2] (BKinD), ``unit`` [0, 1] (Sanchez);
+            ``grey`` the mean of the channels minus 114.451 / 255 (the colourisation network of
+            IMM), with ``input`` the colours 0..255. A timm model gets its own normalization; this
+            one is for ``input``.
         distance: ``l2`` squares the differences, ``l1`` (FOMM) takes absolute values.
         scales: scales of the pyramid; 1 is the image itself, 0.5 half its size.
         input_size: resize images to this side first, 224 in AutoLink; None keeps their size.
@@ -100,7 +102,9 @@ class Perceptual(nn.Module):
         relu: bool = False,
         tap_weights: Sequence[float] | None = None,
         running_start: Sequence[float] | None = None,
-        input_range: Literal["imagenet", "caffe", "signed", "difference", "grey"] = "imagenet",
+        input_range: Literal[
+            "imagenet", "caffe", "signed", "difference", "unit", "grey"
+        ] = "imagenet",
         distance: Literal["l2", "l1"] = "l2",
         scales: Sequence[float] = (1,),
         input_size: int | None = None,

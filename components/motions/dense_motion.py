@@ -48,6 +48,7 @@ class DenseMotion(nn.Module):
             start equal.
         grid: coordinate convention; ``corners`` in the official code.
         align_corners: convention of the sampler.
+        draw_regions: draw landmarks that have a covariance with it, not with ``variance`` (MRAA).
 
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source, affine map (B, 2, 3) of the
@@ -60,6 +61,7 @@ class DenseMotion(nn.Module):
     derive_arguments = staticmethod(fit_hourglass)
     fills = ("weights", "visibility", "drawn")
     moves_background = True
+    draw_regions = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -77,8 +79,10 @@ class DenseMotion(nn.Module):
         prior_std: float = 0.0,
         grid: Grid = "half_pixel",
         align_corners: bool = False,
+        draw_regions: bool = False,
     ) -> None:
         super().__init__()
+        self.draw_regions = draw_regions
         self.stride, self.variance = stride, variance
         self.radius, self.prior_std = radius, prior_std
         self.grid, self.align_corners = grid, align_corners
@@ -135,7 +139,10 @@ class DenseMotion(nn.Module):
         return F.pad(logits, (0, 0, 0, 0, 1, 0), value=-2.0)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        cov = circular(landmarks.xy, 2 * self.variance, aspect_ratio(like))
+        if self.draw_regions and landmarks.cov is not None:
+            cov = 2 * landmarks.cov
+        else:
+            cov = circular(landmarks.xy, 2 * self.variance, aspect_ratio(like))
         height, width = like.shape[-2:]
         return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
 

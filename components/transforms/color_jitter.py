@@ -24,12 +24,16 @@ class ColorJitter:
         brightness, contrast, saturation: factors are drawn from [1 - x, 1 + x].
         hue: shift is drawn from [-hue, hue], in turns.
         pair: also change source, target and scenes by the same draw, as plain data augmentation.
+        second_view: also change ``warped`` by a draw of its own, so that the two views cannot be
+            matched by their colours (DVE); ``transforms/second_view`` must come first.
 
     Shapes:
         Batch, seeds (B,) -> Batch
     Source: factorized sec 3
     Differs: always in this order; torchvision and FOMM shuffle the four
     """
+
+    second_view = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -39,14 +43,20 @@ class ColorJitter:
         saturation: float = 0.4,
         hue: float = 0.3,
         pair: bool = False,
+        second_view: bool = False,
     ) -> None:
         self.ranges = (brightness, contrast, saturation, hue)
         self.pair = pair
+        self.second_view = second_view
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving", "the training dataset (data.train)")
         random = ItemRandom(seeds, 3, image.device)
         draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
+        if self.second_view:
+            view = need(batch, "warped", "an earlier transforms/second_view")
+            view_draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
+            batch = replace(batch, warped=jitter(view, view_draw))
         driving, target = jitter(image, draw), image if batch.target is None else batch.target
         if not self.pair:
             return replace(batch, driving=driving, target=target)

@@ -19,7 +19,7 @@ from typing import Any
 
 from mmengine.dist import all_gather_object
 
-from registry._compat import stored_sizes, stored_skeleton
+from registry._compat import corrected_recipes, stored_sizes, stored_skeleton
 from registry._compat.configs import former_losses, translate_config, with_stored_losses
 from registry._compat.tables import REGRESSOR_TRAIN
 from registry.config.files import SHIPPED_CONFIG_DIR
@@ -88,6 +88,7 @@ def config_to_resume(
     """Return the config with which a checkpoint continues, and say so if that is not ``cfg``."""
     cfg = _without_formerly_ignored(cfg, file, say)
     cfg = _with_former_skeleton(cfg, file, say)
+    cfg = _without_corrections(cfg, file, say)
     if (resized := stored_sizes.with_sizes_of_run(cfg, file.parent)) is not cfg:
         say(stored_sizes.MESSAGE)
         cfg = resized
@@ -123,6 +124,19 @@ def _with_former_skeleton(
     return former
 
 
+def _without_corrections(
+    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
+) -> Mapping[str, Any]:
+    if not corrected_recipes.find_corrections(cfg):
+        return cfg
+    state, former = checkpoint.load(file), cfg
+    with suppress(TypeError, ValueError, LookupError, RecursionError):  # left to check_resumable
+        former = corrected_recipes.without_corrections(cfg, json.loads(state["config"]))
+    if former is not cfg:
+        say(corrected_recipes.MESSAGE)
+    return former
+
+
 def _without_formerly_ignored(
     cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
 ) -> Mapping[str, Any]:
@@ -140,6 +154,7 @@ def _without_formerly_ignored(
 def as_stored(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a config as it was when a stored run began, if it is comparable; else ``cfg``."""
     cfg = stored_skeleton.with_stored_skeleton(cfg, stored)
+    cfg = corrected_recipes.without_corrections(cfg, stored)
     cfg = without_second_view(with_stored_losses(cfg, stored), stored)
     return _with_former_settings(stored_sizes.with_stored_sizes(cfg, stored), stored)
 

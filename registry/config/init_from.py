@@ -4,7 +4,8 @@
 part has another name there (``pipeline`` is the whole model). A resolved config stores them under
 ``origins``. An option and a line of a child are the same change. These reach the init config:
 
-- a top-level variable (``image_size``) that both files assign;
+- a top-level variable (``image_size``) that both files assign, but not ``num_landmarks`` if the
+  initialised part has a number of its own;
 - ``model.PART.x``, if PART is initialised from the init config. It changes the same part there, so
   ``model.image_pipeline.decoder.width`` of a forecast is ``model.decoder.width`` there;
 - any other ``model.x`` and ``data.prior.x`` in a component that both have at the same path and of
@@ -109,6 +110,8 @@ def shared_options(
         if key.startswith(prefix):
             explicit[key.removeprefix(prefix)] = value
             continue
+        if key == "num_landmarks" and _has_own_count(cfg, name, init_cfg):
+            continue
         if "." not in key:
             is_variable = key not in RUNNER_KEYS and not isinstance(init_cfg.get(key, {}), Mapping)
             init_keys = [key] if is_variable else []
@@ -116,6 +119,16 @@ def shared_options(
             init_keys = [key] if key == "train.seed" else _map_key(key, cfg, name, init_cfg)
         shared |= dict.fromkeys(init_keys, value)
     return shared | explicit
+
+
+def _has_own_count(cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str, Any]) -> bool:
+    """Return whether a part has the landmarks of its init config, and the model another number."""
+    count = init_cfg.get("num_landmarks")
+    return count != cfg.get("num_landmarks") and any(
+        get_node(cfg, f"{model_key(part)}.num_landmarks") == count
+        for part, reference in get_init_mapping(cfg).items()
+        if split_reference(reference)[0] == name
+    )
 
 
 def shared_frames(

@@ -19,7 +19,7 @@ from registry.composition.pipeline_checks import has_own_preparation, refuse_laz
 from registry.config.input_size import check_shapes
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Train, parse_section
-from registry.contract import Landmarks, MissingFieldError, need
+from registry.contract import Appearance, Batch, Landmarks, MissingFieldError, need
 from registry.data.feature_cache import use_feature_cache
 from registry.data.finder_masks import FINDER_MASK_KEYS
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
@@ -28,6 +28,7 @@ from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.evaluator import applicable_metrics, build_metrics
 from registry.field_checks import check_losses, check_metrics, check_outputs, training_fields
 from registry.io import checkpoint
+from registry.ports import get_ports
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 from registry.training.activation_checkpoint import enable_checkpointing
@@ -46,6 +47,11 @@ NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment
 LATE_STEP = 10**9
 MAX_BATCHES = 6  # further ones are tried only while some parameters have had no gradient
 UNPREPARED_WARNING = "{} fails in the trial step, perhaps only since that leaves out prepare: {}"
+COPY_WARNING = (
+    "model.appearance_encoder gets the target itself and passes on a whole map, so the decoder can "
+    "copy the image and needs no landmarks. Train on two frames of a clip, or give "
+    "transforms/tps_pair both a source_warp and a driving_warp."
+)
 
 
 def dry_run(
@@ -112,6 +118,7 @@ class _Trial:
         self.components: dict[str, Any] = {}
         self.arrays: dict[str, Any] | None = None  # the batch, during a forward pass
         self.landmarks: Landmarks | None = None
+        self.has_appearance_map = False
         self.lacks_preparation = False  # the run will do more before its first step
 
     def run(self, metrics: Metrics, draws: bool) -> list[str]:
@@ -170,14 +177,27 @@ class _Trial:
         for name, loss in module.losses.items():
             if not any(getattr(part, "needs_motion", False) is True for part in loss.modules()):
                 continue
-            arrays = collate([self.items[index] for index in range(NUM_CHECKED_PAIRS)])
-            batch = to_batch(arrays, select_device(), module.transforms)
+            batch = self._draw_pairs(module)
             if batch.flow is None and need(batch, "source").equal(need(batch, "driving")):
                 raise ConfigError(
                     f"losses.{name} needs two frames of a clip, but data.train gives the same "
                     "image twice. Train on video, with data.train.pair=clip and "
                     f"data.train.pair_range=(1,4), or remove losses.{name}."
                 )
+
+    def _check_copying(self, module: TrainModule) -> list[str]:
+        """Return a warning if the decoder gets a map of the very image that it should draw."""
+        decoder = getattr(module.pipeline, "decoder", None)
+        if not self.has_appearance_map or "appearance.codes" in get_ports(decoder):  # it is pooled
+            return []
+        batch = self._draw_pairs(module)
+        if batch.source is None or batch.target is None or not batch.source.equal(batch.target):
+            return []
+        return [COPY_WARNING]
+
+    def _draw_pairs(self, module: TrainModule) -> Batch:
+        arrays = collate([self.items[index] for index in range(NUM_CHECKED_PAIRS)])
+        return to_batch(arrays, select_device(), module.transforms)
 
     def _try_training(self, module: TrainModule) -> list[str]:
         settings = self.settings
@@ -201,11 +221,14 @@ class _Trial:
         hook.remove()
         self._check_landmarks(list(check.find_idle()))
         _try_optimizer(optimizer, self.cfg)
-        return [*check.describe(optimizer), *module.notes]
+        return [*check.describe(optimizer), *module.notes, *self._check_copying(module)]
 
     def _inspect_outputs(self, module: TrainModule, pipeline: Any, _: Any, outputs: Any) -> None:
         check_outputs(pipeline, dict(module.losses.items()), outputs)
         self.landmarks = getattr(outputs, "landmarks", None)
+        appearance = getattr(outputs, "appearance", None)
+        if isinstance(appearance, Appearance) and appearance.image is not None:
+            self.has_appearance_map = appearance.image.shape[-2:].numel() > 1
 
     def _check_landmarks(self, idle_parts: list[str]) -> None:
         """Refuse a model whose landmarks lie at one point, from which no gradient can move them."""

@@ -9,6 +9,7 @@ from PIL import Image
 
 from registry import load_config
 from registry._compat.configs import translate_config
+from registry._compat.corrected_recipes import CORRECTIONS, without_corrections
 from registry.config.init_from import flatten
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
@@ -17,6 +18,7 @@ from tests.support.paths import ROOT
 
 RELEASES = ROOT / "tests/compat/releases"
 FIXED_SINCE = "0.6.0"  # registry/_compat/former_recipe.py makes up for earlier changes
+CORRECTED = {name for correction in CORRECTIONS for name in correction.configs}
 FROZEN = {FIXED_SINCE, *(file.parent.name for file in RELEASES.glob("*/configs.json.gz"))}
 
 
@@ -27,7 +29,8 @@ def test_a_released_config_keeps_its_settings(version):
     changed = []
     for name, stored in released.items():
         old = dict(flatten(translate_config(stored)))  # a rename changes no setting
-        new = dict(flatten(load_config(name)))
+        cfg = load_config(name)
+        new = dict(flatten(without_corrections(cfg, stored) if name in CORRECTED else cfg))
         changed += [f"{name}: {key}" for key in old | new if old.get(key, ...) != new.get(key, ...)]
     assert not changed, "Restore these settings, and give the new ones a new config name."
 

@@ -281,7 +281,7 @@ def small(path):
             node |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
         if node["type"] in WIDE:
             node["width"] = 4
-        if node["type"] == "encoders/thewlis":  # its configs have no variable for the width
+        if node["type"] in ("encoders/thewlis", "encoders/dve"):  # no variable sets their widths
             node["widths"] = [4] * len(node.get("widths", range(5)))
     for loss in cfg["losses"].values():
         if loss["type"] in VGG and "name" in loss and "width" not in loss:  # a timm model only
@@ -320,7 +320,7 @@ def check_is_literal(path):
 
 
 def check_types_exist_and_take_their_arguments(cfg):
-    found = dict(nodes(cfg))
+    found = dict(nodes(cfg | {"optim_wrapper": None}))  # an optimizer is no component
     assert ".model" in found
     for place, node in found.items():
         cls = resolve(node["type"], place)

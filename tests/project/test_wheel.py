@@ -127,7 +127,8 @@ def test_the_wheel_holds_the_packages_and_nothing_else(wheel):
         for path in (ROOT / folder).rglob("*")
         if path.is_file() and "__pycache__" not in path.parts and "/." not in path.as_posix()
     } - {f"{folder}/README.md" for folder in ("registry", "components", "zoo")}
-    configs = {f"zoo/configs/{path.name}" for path in (ROOT / "configs").glob("*.py")}
+    files = (ROOT / "configs").rglob("*.py")
+    configs = {f"zoo/{path.relative_to(ROOT).as_posix()}" for path in files}
     assert len(configs) > 75
     assert {"registry/py.typed", "components/py.typed", "zoo/py.typed"} < expected
     about = {name for name in names if name.startswith("keypoint_zoo-0.8.0.dist-info/")}

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from registry._compat.corrected_recipes import config_of_model
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
@@ -192,6 +193,7 @@ def _find_training_config(
             f"{ref} does not name a shipped config. Give the config that it was trained with: "
             f"keypoint-zoo evaluate CONFIG --checkpoint {shell.quote(str(ref))}"
         )
+    config_file = config_of_model(config_file, _model_section(model)["model"])
     options = dict(training.get("overrides") or entry.options)
     redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
     required = [key for key in redacted if key.startswith(("data.test", "data.fit"))]

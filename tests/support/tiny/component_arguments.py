@@ -130,6 +130,7 @@ EXAMPLES = {
     "decoders/regions": dict(num_landmarks=3, width=4, levels=1),
     "decoders/spade": dict(num_landmarks=3, appearance_channels=5, width=2),
     "decoders/spade_modules": dict(num_landmarks=3, appearance_channels=5, widths=(8, 6), hidden=4),
+    "decoders/sanchez": dict(num_landmarks=3, appearance_channels=8, width=4, blocks=1),
     "decoders/zhang": dict(num_landmarks=3, levels=2, appearance_channels=5, width=4),
     "encoders/anchored": dict(
         num_landmarks=3, encoder=dict(type="encoders/light_unet", num_landmarks=3, width=4)
@@ -151,6 +152,7 @@ EXAMPLES = {
     "encoders/fusion": FUSION,
     "encoders/hourglass_appearance": dict(num_landmarks=3, features=8, out_channels=5),
     "encoders/image_to_skeleton": dict(width=4),
+    "encoders/dve": dict(num_landmarks=3, widths=(4, 4, 4, 4, 4)),
     "encoders/imm": dict(num_landmarks=3, width=4),
     "encoders/keypoint_hourglass": dict(num_landmarks=3, width=4, max_width=8, depth=2),
     "encoders/landmark_features": dict(features=4, out_channels=5),
@@ -174,6 +176,7 @@ EXAMPLES = {
         num_landmarks=3, name="mobilenetv3_small_050", weights="random", width=8
     ),
     "encoders/unet": dict(num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
+    "encoders/sanchez": dict(width=4),
     "encoders/thewlis": dict(num_landmarks=3),
     "encoders/zhang": dict(num_landmarks=3, width=4),
     "hooks/panels": dict(every=1),

@@ -134,7 +134,7 @@ def _compare_with_entry(
     ``fit`` builds another pipeline around its config's encoder, with parts that it chooses on the
     data. Of such an entry, only the pipeline's type and that encoder are known.
     """
-    expected = _config_signature(_load_entry_config(entry))
+    expected = _config_signature(_load_entry_config(entry, signature["model"]))
     if expected["model"]["type"] != entry.architecture:
         expected["model"] = {
             "type": entry.architecture,
@@ -145,11 +145,12 @@ def _compare_with_entry(
     return _find_differences(signature, expected, ignored)
 
 
-def _load_entry_config(entry: Entry) -> dict[str, Any]:
+def _load_entry_config(entry: Entry, model: Mapping[str, Any]) -> dict[str, Any]:
+    from registry._compat.corrected_recipes import config_of_model
     from registry.config.loader import load_config
 
     assert entry.config is not None
-    return load_config(entry.config, entry.options)
+    return load_config(config_of_model(entry.config, model), entry.options)
 
 
 def _config_signature(cfg: Mapping[str, Any]) -> dict[str, Any]:
@@ -205,7 +206,7 @@ def _find_closest(cfg: Mapping[str, Any], candidates: Iterable[Entry]) -> list[E
         if entry.config is None or entry.architecture != cfg["model"]["type"]:
             continue
         with suppress(ConfigError):  # a plugin's broken config does not affect other entries
-            entry_cfg = _load_entry_config(entry)
+            entry_cfg = _load_entry_config(entry, cfg["model"])
             same_data = _dataset_type(cfg) == _dataset_type(entry_cfg)
             if same_data and _config_signature(cfg) == _config_signature(entry_cfg):
                 distances.append((len(_find_differences(cfg, entry_cfg)), entry))

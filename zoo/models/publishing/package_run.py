@@ -19,6 +19,7 @@ from PIL import Image
 from torch import nn
 
 from components.data.media.synthetic import NOTE, png_metadata
+from registry._compat.corrected_recipes import config_of_model
 from registry.build import resolve
 from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
@@ -286,6 +287,7 @@ def _evaluate_command(name: str, config: Path | None, overrides: Mapping[str, An
 
 def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
     """Return the differences from the entry's config, as options that lead to this config."""
+    config = config_of_model(config, cfg["model"])
     base = {k: v for k, v in load_config(config).items() if not isinstance(v, dict)}
     variables = {key: cfg[key] for key, value in base.items() if cfg.get(key, value) != value}
     expected = dict(flatten(load_config(config, variables)))
