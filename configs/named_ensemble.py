@@ -36,12 +36,6 @@ adaptation_lr_factor = 0.1
 min_labels_for_split = 100
 fold_ratio = 0.5  # of the iterations of such a run to those of the run on all labels
 
-# Fewer than four labels allow no test. They are propagated through their clips, and learned there.
-propagation_frames = 48  # the most that get labels; up to three are skipped between two of them
-propagation_layers = (11,)  # of the head's backbone, whose features find the points again
-propagation_input_size = 336  # of that backbone
-propagation_ratio = 0.33  # of the detector's and the first stage's iterations to their configs'
-
 # The configs' lengths suit ten labels; fit scales them with the labels, the device and --minutes.
 max_views = 4000  # whose features a head keeps in memory: 0.6 MB each with this backbone
 # With a validation split and enough time, a last stage trains the backbone too.

@@ -89,7 +89,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--config",
         metavar="FILE",
-        help="the recipe, which names every part and its training (default: named_ensemble)",
+        help="the recipe, which names every part and its training (default: named_ensemble_v2)",
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)

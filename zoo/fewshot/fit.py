@@ -113,7 +113,7 @@ def fit(
             ``train.iterations`` scales all trainings, and ``train.seed`` and ``train.amp`` apply to
             all.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
-        config: name or path of the recipe. Default: ``named_ensemble``.
+        config: name or path of the recipe. Default: ``named_ensemble_v2``.
         minutes: the time that all calls for ``out`` may take together, on this device. A larger
             number continues a finished run. Default: a number of steps that follows from the
             labels and the kind of device.

@@ -21,6 +21,7 @@ from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair, require_square
 
 RECIPE, PIXEL_CONFIG = "named_ensemble", "named_frames"
+DEFAULT_RECIPE = "named_ensemble_v2"  # adds variables to `RECIPE`, which users copy
 PIXELS, FEATURES, DETECTOR = TRAINED_PARTS = ("encoder", "feature_encoder", "instance_detector")
 DETECTOR_VARIABLES = ("crop_sides", "input_side", "single")
 PIXEL_MODEL_KEYS = ("type", "bottleneck", "tta_rotations")  # as options, they are not the recipe's
@@ -100,15 +101,15 @@ def load_recipe(
     recipe has changed. A config beside the recipe must describe its part in the same way.
 
     Args:
-        config: name or path of the recipe; None for ``named_ensemble``.
+        config: name or path of the recipe; None for ``named_ensemble_v2``.
         options: key -> value, as from ``--cfg-options``.
         derived: the same, with lower precedence. A variable that no config has is left out.
 
     Raises:
         ConfigError: the file is no recipe, or an option is unknown or could have no effect.
     """
-    file = locate_config(config or RECIPE).absolute()
-    written, shipped = read_config(file, {}), read_config(locate_config(RECIPE), {})
+    file = locate_config(config or DEFAULT_RECIPE).absolute()
+    written, shipped = read_config(file, {}), read_config(locate_config(DEFAULT_RECIPE), {})
     files = _find_configs(file, written, shipped)
     changed = {k: v for k, v in _variables(written).items() if v != shipped.get(k, v)}
     options, derived = _as_lists({**changed, **options}), _as_lists(derived or {})
@@ -138,7 +139,9 @@ def load_recipe(
     added = {name: loss for name, loss in cfg.get("losses", {}).items() if loss is not None}
     configs[PIXELS]["losses"] = {**configs[PIXELS].get("losses", {}), **added}
 
-    shipped, shipped_pixels = (_read_shipped(n, {**merged, **cfg}) for n in (RECIPE, PIXEL_CONFIG))
+    shipped, shipped_pixels = (
+        _read_shipped(n, {**merged, **cfg}) for n in (DEFAULT_RECIPE, PIXEL_CONFIG)
+    )
     usual, usual_pixels = shipped["model"], shipped_pixels["model"]
     chosen = {key for key in model if key not in usual or model[key] != usual[key]}
     if planned := [key for key in derived if key.startswith("model.")]:  # these are no choices

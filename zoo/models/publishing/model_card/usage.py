@@ -110,7 +110,7 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
         "This model was trained on square crops around the subject, "
         f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
         "whole frames, `predict` needs `--crop` (`crop=True` in `zoo.predict`), which follows "
-        "what moves in front of a static camera:\n\n"
+        "the subject:\n\n"
         f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 --crop "
         "--out results\n```\n\n"
         "Without that option, give it such crops:\n\n"
