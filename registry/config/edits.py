@@ -81,7 +81,7 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
             node = dict(walk(cfg)).get(path)
             if not (isinstance(old, Mapping) and isinstance(node, dict)):
                 continue
-            if old.get("type", new_type) == new_type:
+            if old.get("type", new_type) in (new_type, node.get("type")):  # also by a former name
                 continue
             try:
                 cls = resolve(node.get("type", ""), path)
