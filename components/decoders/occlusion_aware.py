@@ -41,7 +41,7 @@ class OcclusionAware(nn.Module):
     Differs: ``blend`` and ``skips`` are MRAA's; FOMM's network generates every pixel
     """
 
-    skips = False  # for pickles of earlier releases
+    _skips = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class OcclusionAware(nn.Module):
         self.ups = nn.Sequential(*(Up(a, b) for a, b in pairwise(widths[::-1])))
         self.last = Conv2d(width, 3, 7, padding=3)
         self.align_corners, self.blend = align_corners, blend
-        self.skips = skips
+        self._skips = skips
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
@@ -85,7 +85,7 @@ class OcclusionAware(nn.Module):
         x = F.relu(self.norm(self.first(source)))
         levels: list[Tensor] = []
         for down in self.downs:
-            if self.skips:
+            if self._skips:
                 levels.insert(0, x)
             x = down(x)
         return [x, source, *levels] if self.blend else [x, *levels]
@@ -100,7 +100,7 @@ class OcclusionAware(nn.Module):
         if motion.visibility is not None:
             x = x * _resize(motion.visibility, x)
         x = self.blocks(x)
-        if self.skips:
+        if self._skips:
             x = self._blend_visible(features[0], x, motion)
             for up, level in zip(self.ups, features[-len(self.ups) :]):
                 x = self._blend_visible(level, up(x), motion)

@@ -36,7 +36,7 @@ class Adapted(nn.Module):
     Differs: the official new layer replaces the core's last one, and reads its features
     """
 
-    num_maps: int | None = None  # for pickles of earlier releases
+    _num_maps: int | None = None  # for pickles of earlier releases
 
     def __init__(
         self, *, core: Encoder, num_maps: int | None = None, core_maps: int | None = None
@@ -57,7 +57,7 @@ class Adapted(nn.Module):
         for name in self.kernel_names:
             kernel = cast(nn.Module, core).get_parameter(name).requires_grad_(False)
             self.matrices.append(torch.eye(len(kernel)))
-        self.num_maps = num_maps
+        self._num_maps = num_maps
         if num_maps is not None:
             if core_maps is None:
                 raise ValueError("num_maps needs core_maps, the number of the core's maps.")
@@ -70,6 +70,6 @@ class Adapted(nn.Module):
             kernel = net.get_parameter(name)
             adapted[name] = (matrix @ kernel.flatten(1)).view_as(kernel)
         encoding: Encoding = functional_call(net, adapted, (image,))
-        if self.num_maps is None:
+        if self._num_maps is None:
             return encoding
         return replace(encoding, maps=self.head(need(encoding, "maps")))

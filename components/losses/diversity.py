@@ -28,18 +28,18 @@ class Diversity(nn.Module):
     """
 
     reads: tuple[str, ...] = ("landmarks.prob",)
-    both_views = False  # for pickles of earlier releases
+    _both_views = False  # for pickles of earlier releases
 
     def __init__(self, *, weight: float = 1.0, patch: int = 4, both_views: bool = False) -> None:
         super().__init__()
         self.weight, self.patch = weight, patch
-        self.both_views = both_views
+        self._both_views = both_views
         if both_views:
             self.reads = (*self.reads, "warped_landmarks", "batch.warp")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         overlap = self._overlap(need(outputs, "landmarks", "a pipeline with landmarks"))
-        if self.both_views:
+        if self._both_views:
             view = need(outputs, "warped_landmarks", "transforms/second_view")
             overlap = overlap + self._overlap(view)
         return self.weight * overlap

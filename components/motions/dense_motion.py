@@ -61,7 +61,7 @@ class DenseMotion(nn.Module):
     derive_arguments = staticmethod(fit_hourglass)
     fills = ("weights", "visibility", "drawn")
     moves_background = True
-    draw_regions = False  # for pickles of earlier releases
+    _draw_regions = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -82,7 +82,7 @@ class DenseMotion(nn.Module):
         draw_regions: bool = False,
     ) -> None:
         super().__init__()
-        self.draw_regions = draw_regions
+        self._draw_regions = draw_regions
         self.stride, self.variance = stride, variance
         self.radius, self.prior_std = radius, prior_std
         self.grid, self.align_corners = grid, align_corners
@@ -139,7 +139,7 @@ class DenseMotion(nn.Module):
         return F.pad(logits, (0, 0, 0, 0, 1, 0), value=-2.0)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        if self.draw_regions and landmarks.cov is not None:
+        if self._draw_regions and landmarks.cov is not None:
             cov = 2 * landmarks.cov
         else:
             cov = circular(landmarks.xy, 2 * self.variance, aspect_ratio(like))

@@ -33,7 +33,7 @@ class ColorJitter:
     Differs: always in this order; torchvision and FOMM shuffle the four
     """
 
-    second_view = False  # for pickles of earlier releases
+    _second_view = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -47,13 +47,13 @@ class ColorJitter:
     ) -> None:
         self.ranges = (brightness, contrast, saturation, hue)
         self.pair = pair
-        self.second_view = second_view
+        self._second_view = second_view
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving", "the training dataset (data.train)")
         random = ItemRandom(seeds, 3, image.device)
         draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
-        if self.second_view:
+        if self._second_view:
             view = need(batch, "warped", "an earlier transforms/second_view")
             view_draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
             batch = replace(batch, warped=jitter(view, view_draw))

@@ -87,8 +87,14 @@ def config_to_resume(
 ) -> Mapping[str, Any]:
     """Return the config with which a checkpoint continues, and say so if that is not ``cfg``."""
     cfg = _without_formerly_ignored(cfg, file, say)
-    cfg = _with_former_skeleton(cfg, file, say)
-    cfg = _without_corrections(cfg, file, say)
+    if stored_skeleton.takes_skeleton_from_prior(cfg):
+        cfg = _restore(
+            cfg, file, stored_skeleton.with_stored_skeleton, stored_skeleton.MESSAGE, say
+        )
+    if corrected_recipes.find_corrections(cfg):
+        cfg = _restore(
+            cfg, file, corrected_recipes.without_corrections, corrected_recipes.MESSAGE, say
+        )
     if (resized := stored_sizes.with_sizes_of_run(cfg, file.parent)) is not cfg:
         say(stored_sizes.MESSAGE)
         cfg = resized
@@ -111,29 +117,19 @@ def config_to_resume(
     return former
 
 
-def _with_former_skeleton(
-    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
+def _restore(
+    cfg: Mapping[str, Any],
+    file: Path,
+    restore: Callable[[Mapping[str, Any], Mapping[str, Any]], Mapping[str, Any]],
+    message: str,
+    say: Callable[[str], None],
 ) -> Mapping[str, Any]:
-    if not stored_skeleton.takes_skeleton_from_prior(cfg):
-        return cfg
+    """Take settings from a checkpoint's config, and say ``message`` if that changes any."""
     state, former = checkpoint.load(file), cfg
     with suppress(TypeError, ValueError, LookupError, RecursionError):  # left to check_resumable
-        former = stored_skeleton.with_stored_skeleton(cfg, json.loads(state["config"]))
+        former = restore(cfg, json.loads(state["config"]))
     if former is not cfg:
-        say(stored_skeleton.MESSAGE)
-    return former
-
-
-def _without_corrections(
-    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
-) -> Mapping[str, Any]:
-    if not corrected_recipes.find_corrections(cfg):
-        return cfg
-    state, former = checkpoint.load(file), cfg
-    with suppress(TypeError, ValueError, LookupError, RecursionError):  # left to check_resumable
-        former = corrected_recipes.without_corrections(cfg, json.loads(state["config"]))
-    if former is not cfg:
-        say(corrected_recipes.MESSAGE)
+        say(message)
     return former
 
 

@@ -46,6 +46,7 @@ PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without 
 MIN_POSE_EXTENT = 0.3  # of the labels in a whole frame, which is 2 wide: about four patches
 MIN_FOUND_SHARE = 0.5  # of the labelled points; a frame with fewer would fit any pose of the prior
 MIN_COVERED_SHARE = 0.7  # of a set's frames; with less, the model labels the rest in a second stage
+MIN_UPRIGHT_SHARE = 0.9  # of the propagated poses; the others may be wrong
 MAX_TILT_DEG = 60  # of a subject that leans or jumps, but does not turn as if seen from above
 
 
@@ -110,7 +111,9 @@ def choose_rotation(propagated: FrameStore) -> int:
     """
     labels = single_poses(propagated)
     camera_moves = any(propagated.finding(c).get("camera_moves") for c, _ in labels.row_places)
-    keeps_direction = rotation_spread(normalize(propagated, labels), 0.9) < MAX_TILT_DEG
+    keeps_direction = (
+        rotation_spread(normalize(propagated, labels), MIN_UPRIGHT_SHARE) < MAX_TILT_DEG
+    )
     is_upright = keeps_direction and (camera_moves or covers_set(propagated))
     if is_upright:
         write_line(
