@@ -1,4 +1,4 @@
-"""Score a pipeline beside its baselines, including the untrained network.
+"""Score a pipeline beside its baselines, including its own start and the untrained network.
 
 This file chooses the metrics and what they score. ``batch_loop.py`` passes over the data, and
 ``rows.py`` assembles the results. A metric is built once per evaluation, and the baselines of
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -33,11 +34,14 @@ from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.rows import Scores, assemble_rows
 from registry.field_checks import find_missing_field
+from registry.io import checkpoint
 from registry.io.atomic import atomic_write
+from registry.io.start_weights import Weights, find_changed
 from registry.runtime.work_sharing import map_local
 
 if TYPE_CHECKING:
     from registry.evaluation.batch_loop import Metrics
+    from registry.protocols import BatchPredictor
 
 keep_old_names(__name__)
 
@@ -87,6 +91,7 @@ def evaluate(
     metrics_out: Metrics | None = None,
     landmarks: Path | None = None,
     together: bool = False,
+    start: Weights | None = None,
 ) -> list[dict[str, Any]]:
     """Evaluate a trained pipeline on the test set beside its baselines.
 
@@ -104,6 +109,8 @@ def evaluate(
         landmarks: folder in which the landmarks of every image are cached.
         together: all processes joined by ``init_work_sharing`` make this call and share the
             batches.
+        start: the weights before the run's first step, for the baseline ``start``; see
+            :func:`registry.io.start_weights.read_start`.
 
     Returns:
         One row per protocol, as written to ``metrics.json``; of several processes, only the first
@@ -126,12 +133,9 @@ def evaluate(
     for split in ("fit", "test"):
         check_images(datasets.built.get(split), split)
     device = next(pipeline.parameters()).device
-    untrained, untrained_note = build_untrained(cfg, device)
-    pipeline_baselines = with_last_frame(pipeline.baselines(untrained), pipeline, datasets("test"))
-    networks = {"trained": pipeline, "untrained": untrained}
-    if untrained_note:
-        del networks["untrained"]
-        pipeline_baselines.pop("untrained", None)
+    baselines = build_baselines(pipeline, cfg, start)
+    pipeline_baselines = with_last_frame(baselines.predictors, pipeline, datasets("test"))
+    networks = {"trained": pipeline, **baselines.networks}
     predictors = {key: make_predictor(network, metrics) for key, network in networks.items()}
     if landmarks is not None:
         _check_cacheable(metrics)
@@ -159,10 +163,10 @@ def evaluate(
 
     scores = Scores(
         trained=scored.pop("trained"),
-        baselines=scored,
+        baselines=baselines.with_start(scored),
         guesses=guesses,
         keypoint_baselines={cls: found.predict() for cls, found in keypoint_baselines.items()},
-        untrained_note=untrained_note,
+        unscored=baselines.unscored,
         keeps_baseline_extra=bool(pipeline_baselines),
         left_out=left_out,
         leakage=leakage,
@@ -173,13 +177,67 @@ def evaluate(
     return assemble_rows(scores, cfg, datasets, selection)
 
 
-def build_untrained(cfg: Mapping[str, Any], device: torch.device) -> tuple[Any, str]:
-    """Return the pipeline as it is before training, and an empty note.
+@dataclass
+class PipelineBaselines:
+    """The baselines that derive from the pipeline itself.
+
+    Attributes:
+        networks: ``untrained``, with newly initialised weights, and ``start``, if that has others.
+        predictors: those that the pipeline names in ``baselines``.
+        unscored: why a network cannot be scored, by its name.
+        starts_untrained: both networks are the same, so that one score serves both.
+    """
+
+    networks: dict[str, Any]
+    predictors: dict[str, BatchPredictor]
+    unscored: dict[str, str]
+    starts_untrained: bool = False
+
+    def with_start(self, scored: dict[str, Metrics]) -> dict[str, Metrics]:
+        """Return the metrics of each baseline, including a start that was not scored separately."""
+        return {**scored, "start": scored["untrained"]} if self.starts_untrained else scored
+
+
+def build_baselines(
+    pipeline: Any, cfg: Mapping[str, Any], start: Weights | None
+) -> PipelineBaselines:
+    """Build the untrained pipeline, and the one with the weights ``start`` if there are any."""
+    device = next(pipeline.parameters()).device
+    seed = None if start is None else parse_section(cfg, "train").seed
+    untrained, note = build_untrained(cfg, device, seed)
+    baselines = PipelineBaselines({}, dict(pipeline.baselines(untrained)), {})
+    if note:
+        baselines.unscored["untrained"] = note
+        baselines.predictors.pop("untrained", None)
+    else:
+        baselines.networks["untrained"] = untrained
+    if start is None or "start" in baselines.predictors:  # a plugin may have its own of that name
+        return baselines
+    if not note and not find_changed(start, untrained.state_dict()):
+        baselines.starts_untrained = True
+        return baselines
+    network = build_model(cfg, to_fill=True)
+    weights = checkpoint.upgrade_state_dict(network, start)
+    try:
+        checkpoint.check_state_dict(weights, network.state_dict(), "not scored")
+    except ConfigError as error:  # such as layers that `prepare` has added
+        baselines.unscored["start"] = str(error)
+    else:
+        network.load_state_dict(weights)
+        baselines.networks["start"] = network.to(device)
+    return baselines
+
+
+def build_untrained(
+    cfg: Mapping[str, Any], device: torch.device, seed: int | None = None
+) -> tuple[Any, str]:
+    """Return a newly initialised pipeline, without ``train.init`` or ``prepare``, and a note.
 
     A finished run must not need the pretrained weights that it began with. If they are gone, the
-    note says so, and the pipeline, which then lacks them, must not be scored.
+    note says so, and the pipeline, which then lacks them, must not be scored. Otherwise the note
+    is empty. The default ``seed`` is the one after the run's.
     """
-    torch.manual_seed(cfg["train"].get("seed", 0) + 1)
+    torch.manual_seed(cfg["train"].get("seed", 0) + 1 if seed is None else seed)
     try:
         return build_model(cfg).to(device), ""
     except ConfigError as error:  # the second attempt repeats any error that is not about weights

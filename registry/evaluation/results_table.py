@@ -8,6 +8,7 @@ from typing import Any
 
 RIDGE_KEY = "with ridge"  # key of a metric's extra value, compared with ridge regression baselines
 MAX_EXTRA_LINES = 4  # of one score; more extra values share a line
+MIN_GAIN = 0.01  # over a run's start, as a share of its score; less counts as none
 
 
 def summarize_results(rows: Sequence[Mapping[str, Any]]) -> list[str]:
@@ -118,6 +119,23 @@ def _scored_baselines(row: Mapping[str, Any]) -> list[tuple[str, float]]:
     return baselines + [(k, v) for k, v in row["extra"].items() if k.endswith(f" {RIDGE_KEY}")]
 
 
+def describe_lack_of_gain(row: Mapping[str, Any]) -> list[str]:
+    """Return a line if a model is no better than its start, with a ridge if both have one."""
+    start = row["baselines"].get("start")
+    if start is None or row.get("higher_is_better", False) is None:
+        return []
+    value = row["value"]
+    suffix = ""
+    if f"start {RIDGE_KEY}" in row.get("extra", {}):  # least squares is erratic with few labels
+        start = row["extra"][f"start {RIDGE_KEY}"]
+        value = row["extra"][RIDGE_KEY]
+        suffix = f" {RIDGE_KEY}"
+    gain = value - start if row.get("higher_is_better") else start - value
+    if gain > MIN_GAIN * abs(start):
+        return []
+    return [f"training gained nothing here: {value:.3f}{suffix}, from {start:.3f} at its start"]
+
+
 def _describe_better_baselines(row: Mapping[str, Any]) -> list[str]:
     """Return a line for each baseline that beats the trained model.
 
@@ -126,8 +144,13 @@ def _describe_better_baselines(row: Mapping[str, Any]) -> list[str]:
     sign = 1 if row.get("higher_is_better") else -1
     ridge_value = row["extra"].get(RIDGE_KEY)
     model = "the trained model"
-    lines = []
+    lines = describe_lack_of_gain(row)
+    covered = {"start"}
+    if row["baselines"].get("start") == row["baselines"].get("untrained"):
+        covered.add("untrained")
     for name, value in _scored_baselines(row):
+        if name.removesuffix(f" {RIDGE_KEY}") in covered:
+            continue
         both_ridge = ridge_value is not None and "ridge" in name
         model_value, model_name = (
             (ridge_value, f"{model} {RIDGE_KEY}") if both_ridge else (row["value"], model)

@@ -30,7 +30,7 @@ class Scores:
         baselines: the same for each baseline that predicts as a pipeline does, by its name.
         guesses: the metrics that have seen their own guess.
         keypoint_baselines: a metric's ``competitors`` -> baseline -> its points and a note.
-        untrained_note: why the untrained pipeline was not scored, or empty.
+        unscored: why a baseline was not scored, by its name.
         keeps_baseline_extra: the rows also get the extra values of ``baselines``.
         left_out: notes on the protocols that were skipped.
         leakage: has seen the test set.
@@ -41,7 +41,7 @@ class Scores:
     baselines: Mapping[str, Metrics]
     guesses: Metrics
     keypoint_baselines: Mapping[Any, Mapping[str, tuple[Any, str]]]
-    untrained_note: str
+    unscored: Mapping[str, str]
     keeps_baseline_extra: bool
     left_out: list[str]
     leakage: LeakageDetector
@@ -85,9 +85,8 @@ def _score_beside_baselines(name: str, scores: Scores, datasets: LazyDatasets) -
         predictions = scores.keypoint_baselines[metric.competitors]
         baselines, notes = _score_baselines(metric, predictions, datasets)
     row["baselines"] = baselines | {key: result["value"] for key, result in results.items()}
-    if scores.untrained_note:
-        row["baselines"]["untrained"] = None
-        notes["untrained"] = scores.untrained_note
+    row["baselines"] |= dict.fromkeys(scores.unscored)
+    notes |= scores.unscored
     if notes:
         row["baseline_notes"] = notes
     if scores.keeps_baseline_extra:

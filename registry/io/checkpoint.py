@@ -33,6 +33,7 @@ DIGEST_PREFIX = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
 COMMENT_BYTES = len(DIGEST_PREFIX) + 64
 ZIP_END_SIGNATURE = b"PK\x05\x06"  # begins the zip's end record: 22 bytes, then the comment
 RESUME_KEYS = ("iteration", "config", "ranks", "ema_count")  # required along with "optimizer"
+START_KEY = "start"  # see registry.io.start_weights
 CONVERT_ADVICE = (
     "If a paper's official code wrote it, run `keypoint-zoo convert SOURCE FILE --install NAME`, "
     "and give that name instead."
@@ -156,8 +157,9 @@ def _describe_load_error(error: Exception) -> str:
 def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
     """Yield each deviation from the structure that :class:`registry.training.job.Job` saves."""
     yield from _iter_tensor_problems(state["model"], "'model'")
-    if state.get("ema") is not None:
-        yield from _iter_tensor_problems(state["ema"], "'ema'")
+    for key in ("ema", START_KEY):
+        if state.get(key) is not None:
+            yield from _iter_tensor_problems(state[key], f"'{key}'")
     for key in ("iteration", "ema_count", "batch"):
         if not _is_count(state.get(key, 0)):
             yield f"'{key}' must be a number of at least 0"

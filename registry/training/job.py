@@ -29,6 +29,7 @@ from registry.field_checks import check_metrics
 from registry.framing import FRAMING_KEY
 from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
+from registry.io.start_weights import Weights, with_start
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
 from registry.runtime.memory_format import to_channels_last
@@ -92,6 +93,7 @@ class Job:
     iteration = 0
     sharded = False
     _unsharded: nn.Module | None = None  # the first process's copy of a sharded pipeline
+    _start: Weights | None = None  # its copy of the weights before the run's first step
 
     def __init__(
         self,
@@ -171,6 +173,7 @@ class Job:
         self.init_notes = [*self.init_notes, *describe_precisions(plan.networks)]
         self.ema: AveragedModel | None = None
         if self.state is not None:
+            job_state.restore_start(self, self.state)
             job_state.check(self, self.state, str(resume))
 
     @property
@@ -227,9 +230,16 @@ class Job:
         pipeline = self.evaluated()
         if together:
             copy_buffers_of_first_process(pipeline)
+        start = job_state.share_start(self) if together else self._start
         with use_feature_cache(self.feature_cache):
             rows = evaluate(
-                pipeline, self.cfg, "last", self.datasets, self.metrics, together=together
+                pipeline,
+                self.cfg,
+                "last",
+                self.datasets,
+                self.metrics,
+                together=together,
+                start=start,
             )
         if rank:
             return []
@@ -252,9 +262,10 @@ class Job:
         job_state.save(self, runner)
 
     def save_weights(self, iteration: int, name: str) -> None:
-        """Write only the weights to evaluate; the file cannot be resumed from."""
+        """Write the weights to evaluate and their start; the file cannot be resumed from."""
         weights = {f"pipeline.{k}": v for k, v in self.evaluated().state_dict().items()}
         state = {"iteration": iteration, "config": json.dumps(self.cfg), "model": weights}
+        state = with_start(state, self._start)
         checkpoint.save(state | {FRAMING_KEY: self.framing}, self.work_dir / name)
 
     def restore(self, runner: Any) -> int:

@@ -17,6 +17,7 @@ from registry.config.sections import Train
 from registry.errors import ConfigError
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
+from registry.io.start_weights import Weights, find_changed, read_start, with_start
 from registry.runtime.distributed import log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
 from registry.runtime.threads import THREADS_KEY
@@ -52,9 +53,16 @@ def save(job: Job, runner: Any) -> None:
             "hooks": save_hook_state(runner, model, job.iteration),
             "stopped_early": runner.train_loop.stop_training,
         }
-        checkpoint.save(state, job.work_dir / "last.pth")
+        checkpoint.save(with_start(state, job._start), job.work_dir / "last.pth")
     if dist.is_initialized():
         dist.barrier()  # another rank may read the file next
+
+
+def restore_start(job: Job, state: Mapping[str, Any]) -> None:
+    """Give the first process the start of a resumed run, before :func:`check` renames tensors."""
+    start = read_start(state)
+    if start is not None and get_rank() == 0:
+        job._start = checkpoint.upgrade_state_dict(job.module.pipeline, start)
 
 
 def restore(job: Job, state: Mapping[str, Any], runner: Any) -> None:
@@ -83,6 +91,15 @@ def restore(job: Job, state: Mapping[str, Any], runner: Any) -> None:
     load_hook_state(runner, state)
     if runner.rank < len(rank_states):  # an added process keeps its freshly seeded generator
         checkpoint.set_rng_state(rank_state["random"])
+
+
+def share_start(job: Job) -> Weights | None:
+    """Return the run's start, which only the first process keeps; all must call this."""
+    weights = job.evaluated().state_dict()
+    message = [None if job._start is None else find_changed(job._start, weights)]
+    dist.broadcast_object_list(message)
+    [changed] = message
+    return None if changed is None else {**weights, **changed}
 
 
 def gather(job: Job, state: Any) -> Any:

@@ -23,6 +23,7 @@ from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError
 from registry.io import atomic, provenance
+from registry.io.start_weights import copy_start
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
@@ -253,6 +254,8 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     train_dataset = job.datasets("train")
     with use_feature_cache(job.feature_cache):
         prepare_training_data(job, rank, world_size)
+    if job.resume is None and rank == 0:
+        job._start = copy_start(job.module.pipeline)
     # images that are augmented anew every time would only fill the disk
     cache = job.feature_cache if job.data.views else None
     is_cached = bool(cache and cache.stores(device)) and not settings.compile

@@ -123,10 +123,11 @@ def test_train_prints_plain_lines_and_ends_with_the_scores(run):
     )
     (scores,) = json.loads((work / "metrics.json").read_text())
     better = [name for name, v in scores["baselines"].items() if v and v < scores["value"]]
-    assert winners == [
+    assert [line for line in winners if "training gained nothing" not in line] == [
         f"direct: {name.replace('_', ' ')} is better than the trained model here: "
         f"{scores['baselines'][name]:.3f} against {scores['value']:.3f}"
         for name in better
+        if name not in ("untrained", "start")
     ]
     for word in ("protocol", "value", "95 % interval", "predict mean", "untrained", "crop"):
         assert word in head
@@ -143,7 +144,7 @@ def test_train_prints_plain_lines_and_ends_with_the_scores(run):
         f"direct: {scores['value']:.3f} % of image (lower is better; 95 % interval {low:.3f} .. "
         f"{high:.3f})",
         f"  baselines: predict mean {baselines['predict_mean']:.3f}, untrained "
-        f"{baselines['untrained']:.3f}",
+        f"{baselines['untrained']:.3f}, start {baselines['start']:.3f}",
         *(line.replace("direct: ", "  ") for line in winners),
         "",
         f"look at {work / 'held_out.gif'}: landmarks on frames of data.test",
@@ -200,7 +201,7 @@ def test_metrics_have_the_agreed_schema(run):
     agreed = {"protocol", "metric", "unit", "value", "interval", "n", "baselines", "crop"}
     assert agreed <= set(row)
     competitors = ("nearest_frame", "ridge_pixels", "ridge_blob", "tracking")
-    assert set(row["baselines"]) == {"predict_mean", *competitors, "untrained"}
+    assert set(row["baselines"]) == {"predict_mean", *competitors, "untrained", "start"}
     assert all(row["baselines"][name] is None for name in competitors)
     assert set(row["baseline_notes"]) == {"predict_mean", *competitors}
     assert (row["protocol"], row["metric"], row["unit"]) == (

@@ -15,6 +15,8 @@ from registry.data.loader import LazyDatasets
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
+from registry.io import checkpoint
+from registry.io.start_weights import read_start
 from registry.runtime import shell
 from registry.runtime.distributed import leave_together
 from registry.runtime.progress import write_line
@@ -87,9 +89,10 @@ def score(
     model_cfg = run.config if run is not None else _model_section(model)
     _check_same_architecture(get_architecture(model_cfg), get_architecture(cfg), ref, config)
     datasets = LazyDatasets(parse_section(cfg, "data"))
+    start = None if run is None else read_start(run.state or checkpoint.load(run.checkpoint))
     if without_labels:
         with leave_together():
-            rows = [] if rank else score_without_labels(model, cfg, datasets)
+            rows = [] if rank else score_without_labels(model, cfg, datasets, start)
         _warn_of_other_framing(model, datasets)
         return rows
     if protocols:
@@ -101,7 +104,13 @@ def score(
     cache_dir = None if landmarks is None else Path(landmarks)
     with leave_together():
         rows = evaluate(
-            model, cfg, selection, datasets, landmarks=cache_dir, together=world_size > 1
+            model,
+            cfg,
+            selection,
+            datasets,
+            landmarks=cache_dir,
+            together=world_size > 1,
+            start=start,
         )
     if not rank:
         _warn_of_other_framing(model, datasets)

@@ -12,7 +12,8 @@ from registry.build import build
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.evaluation.batch_loop import make_predictor, score_predictors
-from registry.evaluation.evaluator import build_untrained
+from registry.evaluation.evaluator import build_baselines
+from registry.io.start_weights import Weights
 
 METRICS = {
     name: {"type": f"metrics/{name}"}
@@ -24,9 +25,12 @@ GROUP_SIZE = 3
 
 
 def score_without_labels(
-    pipeline: Any, cfg: Mapping[str, Any], datasets: LazyDatasets | None = None
+    pipeline: Any,
+    cfg: Mapping[str, Any],
+    datasets: LazyDatasets | None = None,
+    start: Weights | None = None,
 ) -> list[dict[str, Any]]:
-    """Score a trained pipeline without annotations, beside the untrained one.
+    """Score a trained pipeline without annotations, beside its start and the untrained one.
 
     The frames are those of ``data.test``, else of ``data.val``, else of ``data.train`` (labelled or
     not, without augmentation): the first split whose pairs are two different frames, or else the
@@ -36,6 +40,7 @@ def score_without_labels(
         pipeline: trained; left in evaluation mode.
         cfg: resolved config.
         datasets: those of the run, if already built.
+        start: the weights before the run's first step, if they are known.
 
     Returns:
         Rows like those of a metrics.json, one for each of `METRICS` that the pipeline and the data
@@ -61,8 +66,8 @@ def score_without_labels(
     eval_cfg = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device
     with torch.random.fork_rng(devices=[]):
-        untrained, note = build_untrained(cfg, device)
-    models = {"trained": pipeline} | ({} if note else {"untrained": untrained})
+        baselines = build_baselines(pipeline, cfg, start)
+    models = {"trained": pipeline, **baselines.networks}
     baseline_metrics: dict[str, Any] = {}
     results = score_predictors(
         {name: make_predictor(model, metrics) for name, model in models.items()},
@@ -73,15 +78,18 @@ def score_without_labels(
         device,
         baseline_metrics,
     )
+    trained = results.pop("trained")
+    results = baselines.with_start(results)
     rows = []
-    for name, metric in results["trained"].items():
+    for name, metric in trained.items():
         try:
             row = {"protocol": name, **metric.compute()}
             row["baselines"] = {
                 metric.baseline: baseline_metrics[name].compute()["value"],
-                "untrained": None if note else results["untrained"][name].compute()["value"],
+                **{key: scored[name].compute()["value"] for key, scored in results.items()},
+                **dict.fromkeys(baselines.unscored),
             }
-            row |= {"baseline_notes": {"untrained": note}} if note else {}
+            row |= {"baseline_notes": baselines.unscored} if baselines.unscored else {}
         except ValueError:  # no clips, or no pairs
             continue
         data = {"type": dataset_cfg["type"], "split": f"data.{split}"}

@@ -10,7 +10,7 @@ from typing import Any
 
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
-from registry.evaluation.results_table import RIDGE_KEY
+from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
 from registry.io.folders import claim_file
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score
@@ -104,9 +104,12 @@ def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
         label_free: rows of ``score_without_labels``.
     """
     for row in scores:
+        yield from (f"{row['protocol']}: {line}." for line in describe_lack_of_gain(row))
         sign = 1 if row["higher_is_better"] else -1
         baselines = {
-            k: v for k, v in row["baselines"].items() if v is not None and k != "untrained"
+            k: v
+            for k, v in row["baselines"].items()
+            if v is not None and k not in ("untrained", "start")
         }
         if not baselines or row["higher_is_better"] is None:
             continue

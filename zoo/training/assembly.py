@@ -34,6 +34,7 @@ def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folde
     text, trained = json.dumps(cfg, indent=2), checkpoint.load(pixel_run / "last.pth")
     weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
     state = {"iteration": trained["iteration"], "config": text, "model": weights}
+    trained.pop(checkpoint.START_KEY, None)  # that of one part is not the start of the whole
     if FRAMING_KEY in trained:
         state[FRAMING_KEY] = trained[FRAMING_KEY]
     if not is_recipe(cfg):

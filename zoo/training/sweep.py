@@ -253,7 +253,7 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
         cfg = _scale_iterations(cfg, MAIN_STAGE, run.seconds / full_seconds, step_times)
         work_dir = run.folder / MAIN_STAGE
         job = train_and_evaluate(cfg, work_dir, resume="auto", find_weights=initial_weights)
-        label_free = score_without_labels(job.evaluated(), cfg, job.datasets)
+        label_free = score_without_labels(job.evaluated(), cfg, job.datasets, job._start)
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")
         return {**result, "failed": str(error)}

@@ -28,6 +28,7 @@ from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint, provenance
+from registry.io.start_weights import read_start
 from registry.roles import ROLES
 from registry.runtime import shell
 from registry.training.initial_weights import CREDITS_KEY
@@ -192,7 +193,9 @@ def _get_scores(
     """
     file = Path(metrics) if metrics else checkpoint_file.parent / "metrics.json"
     if weights_changed and metrics is None and cfg.get("evaluate"):
-        return evaluate(model, cfg, selection=checkpoint_file.stem), datetime.now(timezone.utc)
+        start = read_start(checkpoint.load(checkpoint_file))
+        rows = evaluate(model, cfg, selection=checkpoint_file.stem, start=start)
+        return rows, datetime.now(timezone.utc)
     if not file.is_file():
         return (), datetime.now(timezone.utc)
     if metrics is None and provenance.has_stale_scores(checkpoint_file.parent):

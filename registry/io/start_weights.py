@@ -1,0 +1,50 @@
+"""The weights of a run before its first step, which are scored as the baseline ``start``.
+
+A checkpoint holds only the tensors that training has changed, so no frozen part is stored twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from registry.io.checkpoint import START_KEY, model_weights
+
+Weights = Mapping[str, Tensor]
+
+
+def copy_start(pipeline: nn.Module) -> Weights | None:
+    """Return a copy of a pipeline's weights on the CPU, or None if some have no values yet.
+
+    Frozen ones are included, since a hook may unfreeze them.
+    """
+    weights = pipeline.state_dict()
+    if any(not torch.is_tensor(v) or nn.parameter.is_lazy(v) for v in weights.values()):
+        return None
+    return {name: value.to("cpu", copy=True) for name, value in weights.items()}
+
+
+def find_changed(start: Weights, weights: Weights) -> dict[str, Tensor]:
+    """Return the tensors of ``start`` that differ from those of ``weights``."""
+    return {
+        name: value
+        for name, value in start.items()
+        if name not in weights or not torch.equal(value.cpu(), weights[name].cpu())
+    }
+
+
+def with_start(state: dict[str, Any], start: Weights | None) -> dict[str, Any]:
+    """Return the content of a checkpoint with the start of its run, if that is known."""
+    if start is None:
+        return state
+    return state | {START_KEY: find_changed(start, model_weights(state))}
+
+
+def read_start(state: Mapping[str, Any]) -> Weights | None:
+    """Return all weights from which a checkpoint's run started, or None if it lacks them."""
+    if state.get(START_KEY) is None:
+        return None
+    return {**model_weights(state), **state[START_KEY]}
