@@ -23,3 +23,7 @@ repos:
         entry: codespell
         language: system
         types: [text]
+      - id: check-added-large-files
+        name: no new file above 1.5 MB (weights belong on the Hub)
+        entry: check-added-large-files --maxkb=1500
+        language: system
