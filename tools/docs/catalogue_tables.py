@@ -18,7 +18,7 @@ from zoo.catalog import overview
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_methods
 from zoo.catalog.method import KINDS
-from zoo.catalog.scores import Score
+from zoo.catalog.scores import Score, describe_runs
 
 REQUEST = re.compile(r"(<!-- (scores|headline): (.+?) -->\n).*?(?=<!-- end -->)", re.DOTALL)
 TUNED = "tuned on the test data"
@@ -95,7 +95,10 @@ def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
         score = next(each for each in entry.scores if each["benchmark"] == benchmark)
         link = f"[{score['dataset']}]({score['source']})"
         metric = _with_direction(overview.describe_metric(score), score)
-        result = f"{metric}: **{score['value']}** against {overview.describe_best_baseline(score)}"
+        value = f"**{score['value']}**"
+        if runs := describe_runs(score):
+            value += f" (mean of {runs})"
+        result = f"{metric}: {value} against {overview.describe_best_baseline(score)}"
         tuned = "yes" if "tuned_on_test" in score else "no"
         rows.append((f"`{_name(entry)}`", link, result, tuned))
     return table(("model", "data", "result, against the strongest baseline", TUNED), rows)
@@ -125,7 +128,8 @@ def _cell(score: Score | None) -> str:
     if score is None:
         return ""
     interval = "–".join(map(str, score.get("interval", ())))  # noqa: RUF001
-    return f"{score['value']} ({interval})" if interval else str(score["value"])
+    spread = describe_runs(score) or interval
+    return f"{score['value']} ({spread})" if spread else str(score["value"])
 
 
 def _describe_tuning(scores: Sequence[Score]) -> str:

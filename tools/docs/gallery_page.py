@@ -12,6 +12,7 @@ from markdown_blocks import markdown, table, wrap
 
 import zoo
 from zoo.catalog import overview
+from zoo.catalog.scores import describe_runs
 from zoo.formatting import format_number
 
 RESULTS = "docs/results/"
@@ -123,6 +124,8 @@ def _describe_score(score: dict[str, Any]) -> str:
     """Return an item of a list, which links to the method of a score."""
     link = f"[{score['dataset']}]({score['source'].removeprefix(RESULTS)})"
     text = f"- {link}, {score['subset']}: **{format_number(score['value'])}** ({_metric(score)})"
+    if runs := describe_runs(score):
+        text += f", the mean of {runs}"
     if baseline := overview.describe_best_baseline(score):
         text += f", against {baseline}"
     if "tuned_on_test" in score:

@@ -136,8 +136,8 @@ def _complete_row(
     if "package" in row or "repo_id" in row:
         defaults["unseen_results"] = map(as_result, scores)
     else:
-        complete = (score for score in scores if {"command", "interval"} <= score.keys())
-        defaults["recipe_results"] = map(as_result, complete)
+        results = map(as_result, scores)
+        defaults["recipe_results"] = (r for r in results if {"command", "interval"} <= r.keys())
     return {**defaults, **row, "scores": scores}
 
 

@@ -22,9 +22,11 @@ BENCHMARK_SCHEMA = {
 }
 SCORE_SCHEMA = {
     "benchmark": TEXT,
-    "value": NUMBER,
+    "value": NUMBER,  # the mean of all runs with these settings
+    "runs?": int,  # their number, if there are several
+    "range?": [NUMBER],  # their lowest and their highest score
     "setting?": TEXT,  # what tells it from the entry's other scores in that benchmark
-    "interval?": [NUMBER],
+    "interval?": [NUMBER],  # of one run, over the test clips
     "command?": TEXT,  # trains and scores the entry's config
     "baselines?": {"*": NUMBER},  # those of this entry alone, such as its untrained self
     "tuned_on_test?": TEXT,  # what was chosen with the scored data in view
@@ -37,7 +39,7 @@ def join_benchmarks(
     """Return the scores of an entry, each with the keys of its benchmark.
 
     Raises:
-        IntegrityError: a benchmark does not exist.
+        IntegrityError: a benchmark does not exist, or a range does not fit its score.
     """
     scores = []
     for row in rows:
@@ -46,16 +48,40 @@ def join_benchmarks(
                 f"{where}: there is no benchmark {row['benchmark']!r}. Describe it under "
                 "'benchmarks'."
             )
+        if "range" in row and not _has_valid_range(row):
+            raise IntegrityError(
+                f"{where}: the 'range' in {row['benchmark']!r} must be the lowest and the highest "
+                "score of several 'runs', with their mean as 'value'."
+            )
         benchmark = benchmarks[row["benchmark"]]
         baselines = {**benchmark.get("baselines", {}), **row.get("baselines", {})}
         scores.append({**benchmark, **row, "baselines": baselines})
     return tuple(scores)
 
 
+def _has_valid_range(row: Mapping[str, Any]) -> bool:
+    if len(row["range"]) != 2 or row.get("runs", 1) < 2:
+        return False
+    lowest, highest = row["range"]
+    return bool(lowest <= row["value"] <= highest)
+
+
+def describe_runs(score: Mapping[str, Any]) -> str:
+    """Return what a score is the mean of, ``3 runs: 76.2 to 82.4``; '' for a single run."""
+    if score.get("runs", 1) < 2:
+        return ""
+    text = f"{score['runs']} runs"
+    if "range" in score:
+        text += ": {} to {}".format(*score["range"])
+    return text
+
+
 def as_result(score: Score) -> dict[str, Any]:
     """Return a score as a row of ``Entry.unseen_results`` or ``Entry.recipe_results``."""
-    keys = ("dataset", "metric", "unit", "value", "interval", "command")
+    keys = ("dataset", "metric", "unit", "value", "runs", "range", "interval", "command")
     result = {key: score[key] for key in keys if key in score}
+    if "range" in score:  # programs expect an interval in every row of `recipe_results`
+        result.setdefault("interval", score["range"])
     result["setting"] = score.get("setting", score["subset"])
     result["source"] = score["source"].partition("#")[0]
     return result

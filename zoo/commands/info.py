@@ -12,6 +12,7 @@ from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries, is_known
 from zoo.catalog.method import KINDS
 from zoo.catalog.missing_weights import convert_command, pull_command
+from zoo.catalog.scores import describe_runs
 from zoo.cli.output import (
     NAMESPACE_OPTION,
     REF_HELP,
@@ -174,6 +175,8 @@ def _format_benchmarks(entry: Entry) -> Iterator[str]:
 def _describe_score(entry: Entry, score: Mapping[str, Any]) -> tuple[str, str, str]:
     """Return what was scored, its value, and remarks on that."""
     remarks = []
+    if runs := describe_runs(score):
+        remarks.append(f"mean of {runs}")
     if "interval" in score:
         remarks.append("interval " + " to ".join(map(format_number, score["interval"])))
     if "tuned_on_test" in score:

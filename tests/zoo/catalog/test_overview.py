@@ -12,7 +12,9 @@ from tests.support.paths import ROOT
 from tests.support.zoo_packages import evaluation
 from zoo.catalog import index
 from zoo.catalog.method import KINDS
+from zoo.catalog.scores import join_benchmarks
 from zoo.cli import main
+from zoo.errors import IntegrityError
 from zoo.package.strict_json import pretty_json
 from zoo.package.writer import write_package
 
@@ -145,6 +147,22 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     assert "| `new-flies` | 90.5 | its size |\n| `factorized-upper-body` | 75.9 (71.2" in filled
     assert "| baseline: mean pose | 27.4 |" in filled
     assert "**90.5** against 70.5 (untrained) | yes |" in filled
+
+
+def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys, generator):
+    add_entry(scores=[{"benchmark": "signers", "value": 70.5, "runs": 3, "range": [60.5, 80.5]}])
+    assert re.search(r"70.5 +mean of 3 runs: 60.5 to 80.5", printed(capsys, "info", "new-flies"))
+    page = "<!-- scores: signers -->\n<!-- end -->\n"
+    page += "<!-- headline: new-flies:signers -->\n<!-- end -->"
+    filled = generator("catalogue_tables").fill_score_tables(page, zoo.list(["new-flies"]))
+    assert "| 70.5 (3 runs: 60.5 to 80.5) |" in filled
+    assert "**70.5** (mean of 3 runs: 60.5 to 80.5) against" in filled
+
+
+def test_a_score_above_all_its_runs_is_refused():
+    score = {"benchmark": "signers", "value": 81.8, "runs": 15, "range": [64.7, 78.7]}
+    with pytest.raises(IntegrityError, match="with their mean as 'value'"):
+        join_benchmarks([score], {"signers": {}}, "index.json")
 
 
 def test_an_index_of_0_6_0_still_shows_its_results(add_entry, capsys):
