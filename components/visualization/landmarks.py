@@ -16,6 +16,9 @@ from components.visualization.text import draw_text, text_width
 if TYPE_CHECKING:  # preparing data needs no torch
     from torch import Tensor
 
+UNSURE_SCORE = 0.3  # a point with a lower score is drawn as unsure
+RING_MARGIN = 24  # sixteenths of a pixel by which a ring is wider than a dot, so that it is hollow
+
 
 def make_palette(count: int) -> np.ndarray:
     """Return ``count`` distinct RGB colours.
@@ -39,6 +42,7 @@ def draw_landmarks(
     past: np.ndarray | None = None,
     size: int = 0,
     inplace: bool = False,
+    scores: np.ndarray | None = None,
 ) -> np.ndarray:
     """Return a copy of an image with points and limbs on it.
 
@@ -50,17 +54,19 @@ def draw_landmarks(
         past: (T, K, 2) earlier positions, drawn as thin trails.
         size: side of the region that the points span, which sets their radius; 0 for the image.
         inplace: draw on the image itself, which must be contiguous.
+        scores: (K,); a point below `UNSURE_SCORE` is a thin ring without limbs.
     """
     image, side = image if inplace else image.copy(), max(image.shape[:2])
     size = min(size or side, side)
     palette = make_palette(len(pixels)).tolist()
     points, visible = _to_fixed_point(pixels)
+    is_sure = visible if scores is None else visible & ~(scores < UNSURE_SCORE)
     if past is not None:
         for trail, is_known, colour in zip(*_to_fixed_point(past.swapaxes(0, 1)), palette):
             cv2.polylines(image, [trail[is_known]], False, colour, 1, cv2.LINE_AA, 4)
     centres = points.tolist()
     for first, second in edges:
-        if first != second and visible[first] and visible[second]:
+        if first != second and is_sure[first] and is_sure[second]:
             start, end, colour = centres[first], centres[second], palette[first]
             cv2.line(image, start, end, colour, max(1, size // 160), cv2.LINE_AA, 4)
     radius = max(24, size // 80 * 16)
@@ -71,7 +77,9 @@ def draw_landmarks(
     label_positions = (points // 16 + radius // 12).tolist()
     write_names(image, [(names[index], label_positions[index]) for index in named])
     for index in visible_indices:  # last, so that no name hides a point
-        cv2.circle(image, centres[index], radius, palette[index], -1, cv2.LINE_AA, 4)
+        extent = radius if is_sure[index] else radius + RING_MARGIN
+        thickness = cv2.FILLED if is_sure[index] else 1
+        cv2.circle(image, centres[index], extent, palette[index], thickness, cv2.LINE_AA, 4)
     return image
 
 

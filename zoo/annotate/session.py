@@ -16,6 +16,7 @@ from components.data.formats.skeleton_file import named_edges
 from components.data.media.images import image_size
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, locate_suspects, read_suspects
+from components.visualization.landmarks import UNSURE_SCORE
 from registry.runtime.threads import take_turns
 from registry.type_aliases import Array
 from zoo.annotate.frame_selection import select_frames
@@ -166,7 +167,7 @@ class AnnotationSession(LabelProject):
                 size = self.data.size(*frame).tolist()  # previews are served as squares
                 unchecked = sorted(self.unchecked.get(frame, ()))
                 recorded = _recorded_part(self.data, *frame)
-            landmarks = _to_page_points(self._predict(*frame)) if self.discovered else []
+            landmarks = _to_page_points(self._predict(*frame)[0][0]) if self.discovered else []
             details = {"landmarks": landmarks, "size": size, "unchecked": unchecked}
             details |= {"recorded": recorded, "empty": frame in self.empty}
             details["note"] = NO_DETECTOR_NOTE if self._model_needs_crops else ""
@@ -216,38 +217,44 @@ class AnnotationSession(LabelProject):
         The guess is the model's prediction or, without a model, tracked by optical flow from the
         nearest labelled frame; a frame that is marked as empty gets none. There is at least one
         instance, possibly without points. ``points`` is the only one, or None if there are several.
+        A model's guess also says which points of each instance are ``unsure``.
         """
         xy = self.instances.get((clip, t))
         is_guess = xy is None
+        scores = None
         if xy is None:
-            xy = self._guess(clip, t)
+            xy, scores = self._guess(clip, t)
         instances = [_to_page_points(each) for each in xy] or [[None] * len(self.names)]
         points = instances[0] if len(instances) == 1 else None
-        return {"instances": instances, "points": points, "guess": is_guess and len(xy) > 0}
+        answer = {"instances": instances, "points": points, "guess": is_guess and len(xy) > 0}
+        if scores is not None:
+            answer["unsure"] = (scores < UNSURE_SCORE).tolist()
+        return answer
 
-    def _guess(self, clip: int, t: int) -> Array:
-        """Return the keypoints (N, J, 2) in [-1, 1] of a frame without labels; N may be 0."""
+    def _guess(self, clip: int, t: int) -> tuple[Array, Array | None]:
+        """Return guessed keypoints (N, J, 2) in [-1, 1], and a model's scores; N may be 0."""
         nobody, marked = np.empty((0, len(self.names), 2)), [i for c, i in self.empty if c == clip]
         if t in marked:
-            return nobody
+            return nobody, None
         if self.model is not None and not self.discovered and not self._model_needs_crops:
             if uses_detector(self.model, self.data):
                 store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
                 with take_turns(self.model):
-                    return detect_instances(self.model, store, (clip, t))[0]
-            return self._predict(clip, t)[None]
+                    return detect_instances(self.model, store, (clip, t))
+            return self._predict(clip, t)
         labels = self.instances
         nearby = [i for c, i in labels if c == clip and abs(i - t) <= MAX_TRACKING_FRAMES]
         # An animal cannot be followed through a frame that does not show it.
         nearby = [i for i in nearby if not any(min(i, t) < m < max(i, t) for m in marked)]
         if not nearby:
-            return nobody
+            return nobody, None
         start = min(nearby, key=lambda i: abs(i - t))
         step = 1 if t > start else -1
         with self._store_lock:
             images = [self.data.image(clip, i) for i in range(start, t + step, step)]
         grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in images]
-        return track_instances(grey, labels[clip, start], drop_lost=self.has_several_instances)
+        xy = track_instances(grey, labels[clip, start], drop_lost=self.has_several_instances)
+        return xy, None
 
     @property
     def _model_needs_crops(self) -> bool:
@@ -282,13 +289,13 @@ class AnnotationSession(LabelProject):
         if self.model is not None and not self.discovered:
             raise ValueError("these are the model's points. To change them, leave out --model.")
 
-    def _predict(self, clip: int, t: int) -> Array:
+    def _predict(self, clip: int, t: int) -> tuple[Array, Array]:
+        """Return the model's points (1, J, 2) and their scores (1, J)."""
         with self._store_lock:
             image = self.data.image(clip, t)
         assert self.model is not None
         with take_turns(self.model):  # each request has a thread of its own
-            xy: Array = predict_keypoints(self.model, [image])[0][0]
-        return xy
+            return predict_keypoints(self.model, [image])
 
 
 def _recorded_part(data: FrameStore, clip: int, t: int) -> list[list[float]]:

@@ -16,7 +16,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
-from components.visualization.landmarks import draw_landmarks, write_names
+from components.visualization.landmarks import UNSURE_SCORE, draw_landmarks, write_names
 from registry.io.atomic import shorten
 from registry.runtime.progress import track_progress
 from zoo.recordings.recording import Recording
@@ -50,7 +50,10 @@ def write_overlays(
         if not (file := recording.images[t]).is_file():
             continue
         if recording.is_images and tracks.xy.shape[1] == 1 and tracks.regions is None:
-            image = draw_landmarks(recording.read_image(t), tracks.xy[t, 0], tracks.edges)
+            scores = None if tracks.scores is None else tracks.scores[t, 0]
+            image = draw_landmarks(
+                recording.read_image(t), tracks.xy[t, 0], tracks.edges, scores=scores
+            )
         else:
             image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
         stem = name if file == recording.path else f"{name}_landmarks/{stems[t]}"
@@ -90,7 +93,7 @@ def draw_tracks(
     """Return frame ``t`` with landmarks, limbs, trails, and the regions with their names.
 
     A single individual's landmarks are labelled with their names, and several individuals with
-    their own names or numbers.
+    their own names or numbers. Points with a low score are rings, without limbs or trails.
 
     Args:
         image: (H, W, 3) uint8 RGB; it is not changed.
@@ -98,7 +101,10 @@ def draw_tracks(
         size: from :func:`marker_reference_size`.
         trail: number of earlier frames that a trail covers.
     """
-    history = tracks.xy[max(t - trail, 0) : t + 1]
+    recent = slice(max(t - trail, 0), t + 1)
+    history = tracks.xy[recent]
+    if tracks.scores is not None:
+        history = np.where(tracks.scores[recent, ..., None] < UNSURE_SCORE, np.nan, history)
     num_individuals, image = history.shape[1], image.copy()
     if tracks.regions is not None:
         outlines = [np.rint(region.corners).astype(np.int32) for region in tracks.regions.regions]
@@ -112,9 +118,15 @@ def draw_tracks(
         labels = (
             tracks.names if num_individuals == 1 else [f"#{name}" if name.isdecimal() else name]
         )
-        past = history[:, index]
         draw_landmarks(
-            image, past[-1], tracks.edges, names=labels, past=past, size=size, inplace=True
+            image,
+            tracks.xy[t, index],
+            tracks.edges,
+            names=labels,
+            past=history[:, index],
+            size=size,
+            inplace=True,
+            scores=None if tracks.scores is None else tracks.scores[t, index],
         )
     return image
 

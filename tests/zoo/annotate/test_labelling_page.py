@@ -295,3 +295,13 @@ def test_names_do_not_become_spreadsheet_formulas(prepared, tmp_path):
     reopened = AnnotationSession(data)
     assert reopened.names == ("@nose", "-tail")
     np.testing.assert_allclose(reopened.points[0, 3], [[-0.5, 0], [0.5, 0]], atol=1e-3)
+
+
+@pytest.mark.slow
+def test_the_page_marks_the_guesses_that_have_a_low_score(data, monkeypatch):
+    session = AnnotationSession(data, NAMES, 4)
+    scores = np.ones((1, len(NAMES)))
+    scores[0, 1] = 0.1
+    monkeypatch.setattr(session, "_guess", lambda *_: (np.zeros((1, len(NAMES), 2)), scores))
+    with opened(create_server(PAGE, session.handle_request)) as page:
+        assert NAMES[1] in page.locator("button", has_text="unsure").inner_text()
