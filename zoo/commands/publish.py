@@ -2,7 +2,8 @@
 
 Writes WORK_DIR/package, lists its files, and uploads it as one commit to a
 repository that is private unless --public is given. Without OWNER/NAME or with
---dry-run nothing is sent. With --half or --best the model is scored again.
+--dry-run it only writes the package; `push --dry-run` compares it with the Hub.
+With --half or --best the model is scored again.
 A frozen backbone from the Hub is referred to, not copied: loading downloads it.
 
 With --install, the run becomes the weights of an entry on this machine, so that
@@ -63,7 +64,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="create a public repository",
     )
     parser.add_argument("--tag", help="tag the commit")
-    parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
+    parser.add_argument(
+        "--dry-run", action="store_true", help="write the package, but send nothing"
+    )
     parser.add_argument("--device", **DEVICE_OPTION)
 
 
@@ -101,7 +104,7 @@ def run(
 
     from registry.config.loader import load_config
     from registry.runtime.device import use_device
-    from zoo.hub.upload import push
+    from zoo.hub.upload import plan_push, push
     from zoo.models.info import info
     from zoo.models.publishing.package_run import package_run
     from zoo.package.reader import open_package
@@ -138,13 +141,16 @@ def run(
     for file, size in details.backbones.items():
         lines.append(f"loading downloads {file} ({format_size(size)}); see --embed-backbone")
     if not install_only:
-        lines.append(f"{folder} is complete and loads")
+        lines.append(f"wrote {folder}, which is complete and loads")
     if name is not None:
         unchanged = f"it fits '{name}'; nothing was installed"
         lines.append(unchanged if dry_run else installed.installed_message(name))
         document["installed"] = None if dry_run else name
     if repo is None:
         return CommandResult(document, lines)
-    pushed = push(folder, repo, private=private, tag=tag, dry_run=dry_run, announce=notice)
+    if dry_run:
+        pushed = plan_push(folder, repo, private=private, tag=tag)
+    else:
+        pushed = push(folder, repo, private=private, tag=tag, announce=notice)
     lines.append(f"{pushed.url}: nothing was sent" if dry_run else pushed.url)
     return CommandResult({**document, "push": pushed}, lines)

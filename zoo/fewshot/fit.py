@@ -13,6 +13,7 @@ from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
 from registry.errors import ConfigError
+from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
@@ -146,7 +147,9 @@ def fit(
             recipe.check()
             request = Request(minutes, plan, start)
             with use_precision(settings.settle_precision(out, recipe, store)):
-                return _fit(recipe, data, store, out, labels, model, init, request)
+                result = _fit(recipe, data, store, out, labels, model, init, request)
+            provenance.update_record(out, labelled_frames=result.num_labelled_frames)
+            return result
 
 
 def _fit(

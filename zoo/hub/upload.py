@@ -80,6 +80,22 @@ class _BranchHead:
     tree: dict[str, Any] = field(default_factory=dict)  # path -> the client's file info
 
 
+def plan_push(
+    source: str | Path, repo_id: str, *, private: bool | None = None, tag: str | None = None
+) -> PushResult:
+    """Return what :func:`push` would send to a new repository, without contacting the Hub.
+
+    Raises:
+        PublishRefusedError: the package cannot be published.
+    """
+    cache.check_names(repo_id, tag)
+    package = open_package(source)
+    check_publishable(package)
+    files, _ = _diff_files(_read_files(package), _BranchHead(repo_id, None, None))
+    visibility = "public" if private is False else "private"
+    return PushResult(repo_id, "", f"{constants.ENDPOINT}/{repo_id}", files, visibility, True)
+
+
 def push(
     source: str | Path,
     repo_id: str,

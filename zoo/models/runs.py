@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,7 @@ from typing import Any
 from registry.config.loader import load_config
 from registry.config.runner_keys import as_list
 from registry.errors import ConfigError
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import CHECKPOINTS
 from zoo.moved_projects import relocated_paths
@@ -94,3 +95,21 @@ def training_seconds(folder: Path) -> float:
             total += record["seconds_per_iteration"] * (record["iteration"] - last_iteration)
             last_iteration = record["iteration"]
     return total
+
+
+def describe_fit(folder: Path) -> dict[str, int | None]:
+    """Return ``labelled_frames`` and ``seconds`` of the ``fit`` that wrote a run, if one did.
+
+    The run's own log covers only the last stage of one network. Unknown values are None.
+    """
+    folder = folder.resolve()
+    is_alternative = folder.name in ("small", "large", "ridge")
+    if is_alternative and not (folder / provenance.RECORD_FILE).is_file():
+        folder = folder.parent
+    record = provenance.read_record(folder)
+    if record.get("command") != "fit":
+        return {}
+    seconds = None
+    with suppress(OSError, ValueError, LookupError, TypeError):  # early releases have no plan
+        seconds = round(json.loads((folder / "plan.json").read_bytes())["seconds"])
+    return {"labelled_frames": record.get("labelled_frames"), "seconds": seconds}

@@ -31,6 +31,7 @@ from zoo.fewshot.next_frame import least_confident
 from zoo.fewshot.propagation import choose_rotation, open_propagated, select_keyframes
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.warm_start import learned_frames
+from zoo.models.runs import describe_fit, training_seconds
 from zoo.moved_projects import relocated_paths
 
 PATCHES = 24
@@ -180,6 +181,8 @@ def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     assert not (out / "metrics.json").exists()
     assert (data / "points.csv").read_bytes() == labels
     assert learned_frames(out) == {"clip/000020"}  # so that later labels can test it
+    assert describe_fit(out)["labelled_frames"] == 1
+    assert describe_fit(out)["seconds"] > training_seconds(out)
 
     model = zoo.load(out)
     assert model.keypoints["names"] == [*NAMES, "hidden"]

@@ -453,13 +453,13 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
             assert [file for file, *_ in output] == files
         else:
             assert output == [[file, *size] for size, file in zip(sizes, files)]
-        assert lines[len(files)] == f"{out} is complete and loads"
+        assert lines[len(files)] == f"wrote {out}, which is complete and loads"
         assert lines[-1] == "exit 0"
     assert len(packed) == len(files) + 2
     total = sum(map(len, content.values())) / 1e6
     plan = f"New private repository {hub.url}/alice/puppets, branch main: {len(files)} files"
     assert planned[-2] == f"{hub.url}/alice/puppets: nothing was sent"
-    assert process.stderr.splitlines().count(f"{plan}, {total:.1f} MB") == 2
+    assert process.stderr.splitlines().count(f"{plan}, {total:.1f} MB") == 1
     assert sent[-2].startswith(f"{hub.url}/alice/puppets/commit/")
     assert content == {
         file.relative_to(out).as_posix(): file.read_bytes()
@@ -485,14 +485,7 @@ def test_a_plan_needs_no_network(finished, tmp_path):
     planned, sent = process.stdout.strip().split("\n\n")
     message = process.stderr.splitlines()
     address = f"{url}/alice/puppets"
-    files = [file for file in out.rglob("*") if file.is_file()]
-    size = sum(file.stat().st_size for file in files) / 1e6
-    requested, plan = (line for line in message if "repository" in line or "it is unknown" in line)
-    assert requested.startswith(f"{url} does not answer (")
-    assert requested.endswith(
-        f"). So it is unknown whether {address} exists, and what it contains."
-    )
-    assert plan == (f"private repository {address}, branch main: {len(files)} files, {size:.1f} MB")
+    assert not any("it is unknown" in line for line in message)
     assert planned.splitlines()[-2:] == [f"{address}: nothing was sent", "exit 0"]
     assert sent.splitlines()[-1] == "exit 4"
     assert message[-1].startswith(f"error: {url} does not answer")
@@ -512,3 +505,18 @@ def test_a_crop_around_annotations_is_not_a_crop_of_photographs():
 
     assert stated_framing({"data": {"test": {"crop": "square", "fit": "pad"}}}) == {"fit": "pad"}
     assert stated_framing({"data": {"train": {"crop": (1, 2, 3, 4)}}}) == {"crop": [1, 2, 3, 4]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["", "small"])
+def test_the_card_of_a_fit_gives_its_labels_and_its_whole_time(finished, tmp_path, method):
+    fit = tmp_path / "fit"
+    (fit / method).mkdir(parents=True)
+    for name in ("config.json", "last.pth"):
+        shutil.copy(finished / name, fit / method)
+    provenance.update_record(fit, command="fit", labelled_frames=1)
+    (fit / "plan.json").write_text('{"seconds": 421.5}')
+    package = package_run.package_run(fit / method, tmp_path / "package", license="mit")
+    card = (package / "README.md").read_text("utf-8")
+    assert "- time: 7 min" in card
+    assert "Fitted on 1 labelled frame, and not tested." in card

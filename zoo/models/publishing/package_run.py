@@ -38,7 +38,7 @@ from zoo.catalog.index_file import ZOO_DIR
 from zoo.models.metadata import find_local_modules, recall_framing
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
-from zoo.models.runs import training_seconds
+from zoo.models.runs import describe_fit, training_seconds
 from zoo.package import schema
 from zoo.package import writer as package_writer
 
@@ -161,6 +161,7 @@ def package_run(
         "base": ", ".join(sorted(bases)) or None,
         "modules": find_local_modules(model, cfg) or None,
         "commit": commit or _library_commit(),
+        **describe_fit(work_dir),
     }
     return save_module.save(
         model,

@@ -62,11 +62,12 @@ def render_training(config: Mapping[str, Any]) -> str:
     items = {
         "data": escape(training.get("dataset")),
         "split": escape(training.get("split")),
+        "labelled frames": escape(format_number(training.get("labelled_frames"))),
         "steps": format_number(training.get("steps")),
         "checkpoint": escape(training.get("selection")),
         "seed": format_number(training.get("seed")),
         "hardware": escape(training.get("hardware")),
-        "time": f"{round(seconds / 60)} min" if isinstance(seconds, (int, float)) else "",
+        "time": _format_duration(seconds) if isinstance(seconds, (int, float)) else "",
         "config": inline_code(training.get("config")),
         "overrides": inline_code(json.dumps(overrides)) if overrides else "",
         "started from": inline_code(training.get("base")),
@@ -75,6 +76,10 @@ def render_training(config: Mapping[str, Any]) -> str:
         "note": escape(training.get("note")),
     }
     return render_list(items) or "Not recorded."
+
+
+def _format_duration(seconds: float) -> str:
+    return f"{round(seconds)} s" if seconds < 60 else f"{round(seconds / 60)} min"
 
 
 def render_landmarks(keypoints: Mapping[str, Any]) -> str:
@@ -117,9 +122,14 @@ def render_coordinates(config: Mapping[str, Any]) -> str:
 
 def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]]) -> str:
     """Return a list of what the model cannot do, or was not tested on."""
+    from registry.wording import format_count  # registry loads mmengine
+
     data, seed = config["training"].get("dataset"), config["training"].get("seed")
     untried = "other images were not tried, unless the notes say so"
     lines = [f"Trained on {escape(data)} only; {untried}." if data else ""]
+    if isinstance(count := config["training"].get("labelled_frames"), int):
+        untested = "" if results else ", and not tested"
+        lines.append(f"Fitted on {format_count(count, 'labelled frame')}{untested}.")
     if seed is not None:
         lines.append("One training run; another seed leads to other numbers and other landmarks.")
     if not any(row["origin"] == "ours" for row in results):
