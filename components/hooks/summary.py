@@ -32,6 +32,7 @@ from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
 from registry.training.lr_schedule import lr_factor
 from registry.training.optimizer import get_optimizer_config
+from registry.wording import format_count
 
 SPLITS = ("train", "prior", "fit", "val", "test")
 
@@ -79,7 +80,7 @@ class Summary(Hook):  # type: ignore[misc]
             job: a finished job, with ``rows``.
         """
         images = self._write_images(job)
-        done = f"{job.work_dir}: {job.iteration} iterations done"
+        done = f"{job.work_dir}: {format_count(job.iteration, 'iteration')} done"
         if job.iteration < job.settings.iterations:
             done += f" of {job.settings.iterations}, as a hook has stopped the run"
         pixel_error = list(describe_pixel_error(job.progress.records))
@@ -143,7 +144,7 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     data = [text for name, text in describe_data(job).items() if name in ("train", "prior")]
     span = f"from iteration {start} to {settings.iterations}"
     if not start:
-        span = f"for {settings.iterations} iterations"
+        span = f"for {format_count(settings.iterations, 'iteration')}"
     yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
     yield f"  log: {job.work_dir / 'log.txt'}"
@@ -152,8 +153,6 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
     yield from describe_schedule_notes(job)
-    if job.left_out:  # scores that the config asks for: it is not too late to supply their data
-        yield from describe_skipped_scores(job)
 
 
 def describe_data(job: Any) -> dict[str, str]:
@@ -183,12 +182,15 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
         f"{describe_peak_memory()} so far"
     )
     yield from (f"data.{name}: {text}" for name, text in describe_data(job).items())
-    yield f"iterations {start} to {settings.iterations}, {settings.batch_size} items each"
+    batch = format_count(settings.batch_size, "item")
+    yield f"iterations {start} to {settings.iterations}, {batch} each"
     yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
     yield from describe_schedule_notes(job)
     files = [f"log in {work_dir}/log.txt", f"curve in {work_dir}/curve.png"]
     if settings.panels_every and pipeline.infers:
-        files.append(f"every {settings.panels_every} iterations a panel in {work_dir}/panels")
+        files.append(
+            f"every {format_count(settings.panels_every, 'iteration')} a panel in {work_dir}/panels"
+        )
     yield ", ".join(files)
     divided = [k for k, loss in job.module.losses.items() if hasattr(loss, "running")]
     if divided:

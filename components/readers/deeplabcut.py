@@ -26,12 +26,12 @@ from registry.roles import DETECTORS, READERS
 
 @READERS.register_module("readers/deeplabcut")
 class DeepLabCut:
-    """Cropped to the moving subject, as by `prepare video`; splits "train" (videos) and "labelled".
+    """Cropped to the subject, as by `prepare video`; splits "train" (videos) and "labelled".
 
     Args:
         raw: folder of the project, or its config.yaml, which gives the videos, body parts, skeleton
             and scorer. Without that file, the tables and the folder ``videos`` are used.
-        autocrop: crop to the moving subject, with a square that follows it.
+        autocrop: crop to the subject, with a square that follows it.
         crop_scale: side of the square, as a multiple of the subject's length.
         videos: a folder to search for videos that are not where config.yaml says.
 

@@ -5,12 +5,15 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, cast
 
 from components.steps.fit_encoder import is_frames
 from registry import framing
+from registry.config.runner_keys import as_list
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.roles import DATASETS
+from registry.wording import format_count
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
 MAX_MEASURED = 100  # clips, and further frames, whose size is read
@@ -36,13 +39,20 @@ def describe_split(datasets: LazyDatasets, name: str) -> str:
     """Return what a run uses of ``data.NAME``, which must be present."""
     dataset, data = datasets(name), datasets.data
     if name == "prior":
-        text = _describe_prior(dataset)
+        text = _describe_prior(dataset) + _describe_files(data.prior)
     else:
         text = describe_dataset(getattr(data, name), dataset)
     limit = {"train": data.train_size, "prior": data.prior_size}.get(name)
     if limit is not None and limit < len(dataset):
         text += f" (data.{name}_size uses {limit} of {len(dataset)})"
     return text
+
+
+def _describe_files(node: Any) -> str:
+    """Return the words that name a dataset's files or folders; '' if its config has none."""
+    sources = node.get("source") or node.get("annotations") or node.get("root")
+    names = [str(source) for source in as_list(sources) if isinstance(source, (str, Path))]
+    return f", from {list_some(names)}" if names else ""
 
 
 def _describe_prior(prior: Any) -> str:
@@ -54,7 +64,7 @@ def _describe_prior(prior: Any) -> str:
         if share < 1:
             count = "about " * (len(indices) < len(prior)) + str(round(share * len(prior)))
             return f"{count} of {len(prior)} poses, as the others are incomplete"
-    return f"{len(prior)} poses"
+    return format_count(len(prior), "pose")
 
 
 def describe_dataset(node: Any, dataset: Any) -> str:
@@ -63,12 +73,12 @@ def describe_dataset(node: Any, dataset: Any) -> str:
     for _ in wrappers:
         node = node.get("frame_dataset", {})
     if not hasattr(frames, "clip_ranges"):
-        return f"{len(frames)} items"
+        return format_count(len(frames), "item")
     clips = list_used_clips(dataset)
     count = len(frames)
     if any(map(_chooses_clips, wrappers)) or (is_frames(frames) and frames.random_target):
         count = sum(len(indices) for _, indices in clips)
-    text = f"{len(clips)} clip{'s' if len(clips) != 1 else ''}, {count} frames"
+    text = f"{format_count(len(clips), 'clip')}, {format_count(count, 'frame')}"
     if not hasattr(frames, "size") or not (sizes := list(measure_sizes(dataset))):
         return text
     rows, columns = frames.image(0).shape[:2]
@@ -79,8 +89,8 @@ def describe_dataset(node: Any, dataset: Any) -> str:
     fit = framing.describe_dataset(frames).get("fit", fit)  # a prepared set has its own
     keeps_shape = all(width * rows == height * columns for width, height in sizes)
     resizing = "resized" if keeps_shape and fit == "stretch" else RESIZE_DESCRIPTIONS[fit]
-    original = "{} x {}".format(*sizes[0]) + " and others" * (len(sizes) > 1)
-    return f"{text}, {original} to {columns} x {rows}, {resizing}"
+    original = "several sizes" if len(sizes) > 1 else "{} x {}".format(*sizes[0])
+    return f"{text}, {resizing} from {original} to {columns} x {rows}"
 
 
 def iter_layers(dataset: Any) -> Iterator[Any]:
@@ -127,7 +137,7 @@ def _describe_short_clips(dataset: Any, split: str) -> Iterator[str]:
             continue
         if not (names := getattr(layer, "skipped_clips", None)):
             continue
-        count = f"{len(names)} short clip{'s' * (len(names) > 1)}"
+        count = format_count(len(names), "short clip")
         if is_dataset(layer, "clips"):
             need = f"length={layer.length} needs as many frames"
         elif is_dataset(layer, "flow_pairs"):

@@ -9,7 +9,7 @@ import numpy as np
 import torch
 
 from components.data.store.training_masks import has_training_masks
-from components.data.subjects.find import POINTING_HINT
+from components.data.subjects.find import POINTING_HINT, PREPARE_AGAIN_HINT
 from components.ops.pixel_coordinates import to_pixel
 from components.steps.fit_encoder import is_frames, iter_masked_images
 from components.steps.moving_camera import PREPARE_HINT, moves_without_masks
@@ -17,6 +17,7 @@ from components.steps.still_landmarks import describe_stillness, predict_some
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.framing import unwrap_dataset
 from registry.type_aliases import Array
+from registry.wording import format_count
 
 NUM_MASKED_IMAGES = 24
 MASK_TOLERANCE = 0.03  # of the image's side, by which a landmark may lie beside a mask
@@ -45,7 +46,8 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[st
     if datasets.data.annotated or getattr(dataset, "pseudo_labelled", False):
         return list(filter(None, warnings))
     num_distinct, num_landmarks = count_distinct(points.numpy()), points.shape[1]
-    findings = [f"{num_distinct} of the {num_landmarks} landmarks have a place of their own"]
+    has_place = "has a place of its own" if num_distinct == 1 else "have a place of their own"
+    findings = [f"{num_distinct} of the {format_count(num_landmarks, 'landmark')} {has_place}"]
     if num_distinct < MIN_DISTINCT_SHARE * num_landmarks:
         warnings.append("warning: most landmarks coincide. Train for longer, or with fewer.")
     frames = unwrap_dataset(dataset)
@@ -68,7 +70,7 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[st
     if doubt := _find_doubt(frames):
         warnings.append(
             f"warning: `prepare video` was unsure of the subject: {doubt}. Check the outlines in "
-            f"the set's folder `sheets`. {POINTING_HINT}"
+            f"the set's folder `sheets`. {POINTING_HINT} {PREPARE_AGAIN_HINT}"
         )
     warnings = list(filter(None, warnings))
     verdict = "doubtful" if warnings else "undecided" if shares is None else "plausible"

@@ -139,10 +139,11 @@ def check_resumable(
         )
     if json.dumps(old_schedule) == json.dumps(new_schedule):
         return ""
-    return (
-        f"train.lr_factors was {old_schedule} up to iteration {iteration}; from there on the "
-        f"learning rate is multiplied by {new_factor:g} instead of {old_factor:g}"
+    note = (
+        f"the schedule has changed: at iteration {iteration}, the learning rate is "
+        f"{100 * new_factor:.3g} % of train.lr"
     )
+    return note if new_factor == old_factor else f"{note} instead of {100 * old_factor:.3g} %"
 
 
 def check_optimizer_state(

@@ -149,7 +149,7 @@ def test_a_set_prepared_with_an_old_option_can_be_continued(monkeypatch, tmp_pat
         return prepare(reader, tmp_path / "set", origin=origin, image_size=16)
 
     assert prepare_with(folder="a").frames == prepare_with(raw="a").frames == penn_action.FRAMES
-    with pytest.raises(ConfigError, match="was prepared with options="):
+    with pytest.raises(ConfigError, match="was prepared with raw=a, not b"):
         prepare_with(raw="b")
 
 

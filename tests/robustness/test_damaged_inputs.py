@@ -435,7 +435,7 @@ def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
     line, summary, _ = capsys.readouterr().err.splitlines()
     assert line.startswith("left out: ")
     assert "in/2.png'" in line
-    assert "1 frames" in summary
+    assert "1 frame" in summary
     assert app_module.main(["animate", "run", "face.png", "in", "--out", "a.mp4"]) == 7
     warning, line = capsys.readouterr().err.splitlines()
     assert "'in' is a single picture" in warning

@@ -87,6 +87,7 @@ def run(relative: bool, device: str | None = None, **options: Any) -> CommandRes
     notice("importing torch ...", passing=True)
     from components.data.media.files import VIDEO_SUFFIXES, is_image
     from registry.runtime.device import use_device
+    from registry.wording import format_count
     from zoo.rendering.animate import animate
 
     source, driving = Path(options["source"]), Path(options["driving"])
@@ -100,7 +101,7 @@ def run(relative: bool, device: str | None = None, **options: Any) -> CommandRes
     except KeyboardInterrupt:
         out = options["out"]
         raise KeyboardInterrupt(f"interrupted; {out} was not written") from None
-    lines = [f"{result.out}: {result.frames} frames"]
+    lines = [f"{result.out}: {format_count(result.frames, 'frame')}"]
     if result.best_frame is not None:
         lines.append(f"{driving}: frame {result.best_frame} is closest to {source}")
     elif result.lost_frames is not None and options.get("reference_frame") is None:

@@ -113,6 +113,7 @@ def run(
     if video is not None:
         raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
     from registry.runtime.device import use_device
+    from registry.wording import format_count
     from zoo.annotate import PAGE, AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
     from zoo.cli.web_server import create_server, run_server
@@ -136,7 +137,9 @@ def run(
     ]
     if session.empty:
         lines.insert(
-            1, f"{Path(data, EMPTY_FILE)}: {len(session.empty)} frames are marked as empty"
+            1,
+            f"{Path(data, EMPTY_FILE)}: {format_count(len(session.empty), 'frame')} "
+            "marked as empty",
         )
     if session.unchecked:
         lacking = ", ".join(sorted(set().union(*session.unchecked.values())))

@@ -27,6 +27,7 @@ def run(folder: str) -> CommandResult:
     from components.data.store.label_checks import Finding, check_labels
     from components.data.store.reader import FrameStore, is_prepared, prepare_hint
     from components.data.store.validate import validate_store
+    from registry.wording import format_count
     from zoo.commands.prepare import find_configs_using
     from zoo.fewshot.empty_frames import read_empty
     from zoo.fewshot.label_table import LABELS_FILE
@@ -57,7 +58,7 @@ def run(folder: str) -> CommandResult:
     title, size = report.about.get("title", folder), report.about.get("image_size")
     lines = [f"{folder}: {title}, images of {size} pixels", *format_table(rows)]
     if num_empty:
-        lines.append(f"marked as empty: {num_empty} frames")
+        lines.append(f"marked as empty: {format_count(num_empty, 'frame')}")
     lines += [f"error: {text}" for text in report.faults]
     lines += [f"note: {text}" for text in report.remarks]
     if report.skipped:

@@ -91,4 +91,5 @@ def run(
             ref, inputs[0], moves, out, box=box, crop=crop, subject=subject, layer=layer
         )
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
-    return CommandResult({"out": out, "landmarks": landmarks}, [out, *lines])
+    heading = "landmarks after the moves, in pixels (number: x, y)"
+    return CommandResult({"out": out, "landmarks": landmarks}, [out, heading, *lines])

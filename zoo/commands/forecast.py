@@ -34,10 +34,11 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
+    from registry.wording import format_count
     from zoo.rendering.forecast import forecast
 
     with use_device(device):
         num_context = forecast(**options)
     out, frames = options["out"], options["frames"]
-    line = f"{out}: {num_context} frames seen, {frames} predicted"
+    line = f"{out}: {format_count(num_context, 'frame')} seen, {frames} predicted"
     return CommandResult({"out": out, "seen": num_context, "predicted": frames}, [line])

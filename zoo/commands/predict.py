@@ -3,8 +3,9 @@
   keypoint-zoo predict work_dirs/mouse clip.mp4 --out results
 
 For clip.mp4, it writes clip_landmarks.csv, with a row per frame and positions
-in pixels, and clip_landmarks.mp4, an overlay of the points on the video. Repeat
-the command after an interruption: a video resumes where it stopped.
+in pixels, and clip_landmarks.mp4, an overlay of the points on the video. There,
+a point with a score below 0.3 is a ring without limbs. Repeat the command after
+an interruption: a video resumes where it stopped.
 
 A model from `keypoint-zoo fit` finds and tracks its animals, lists moments of
 doubtful identity, and says which recordings need labels. For several
@@ -153,19 +154,21 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     from registry.runtime import shell
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
+    from registry.wording import format_count
     from zoo.inference.predict import predict_to_files
 
     results, left_out = [], dict[str, Exception]()
     with use_device(device), _explain_wrong_model(options["ref"]):
         for result in predict_to_files(**options, on_error=left_out.__setitem__):
-            summary = f"{result.table}: {result.frames} frames, {result.landmarks} landmarks"
+            summary = f"{result.table}: {format_count(result.frames, 'frame')}"
+            summary += f", {format_count(result.landmarks, 'landmark')}"
             if result.individuals > 1:
                 summary += f", {result.individuals} individuals"
             if result.doubtful:
                 review = f"keypoint-zoo annotate {shell.quote(str(result.table))}"
                 summary += f"; {result.doubtful} moments of doubtful identity, see `{review}`"
             if result.absent:
-                summary += f"; {result.absent} frames are empty, since no subject was detected"
+                summary += f"; no subject was detected in {format_count(result.absent, 'frame')}"
             if result.smoothed is not None:
                 summary += f"; smoothing moved them by {result.smoothed:.2g} pixels"
             if result.filled:

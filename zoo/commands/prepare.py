@@ -28,9 +28,10 @@ import argparse
 import contextlib
 import os
 import textwrap
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import (
@@ -45,6 +46,9 @@ from zoo.cli.output import (
     notice,
 )
 from zoo.errors import FAILED
+
+if TYPE_CHECKING:
+    from components.data.store.reader import FrameStore
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 MAX_LISTED_SKIPS = 5
@@ -164,6 +168,7 @@ def _prepare_flow(
     from components.data.motion.precompute_flow import prepare_flow
     from registry.config.loader import load_config
     from registry.config.options import parse_options
+    from registry.wording import format_count
 
     if len(paths) != 1:
         raise UsageError("prepare flow takes one config, such as fomm_vox_flow.")
@@ -172,7 +177,7 @@ def _prepare_flow(
         folder, clips = prepare_flow(cfg, **options, say=notice)
     return CommandResult(
         {"folder": folder, "clips": clips},
-        [f"{folder}: the optical flow of {clips} clips is complete"],
+        [f"{folder}: the optical flow of {format_count(clips, 'clip')} is complete"],
     )
 
 
@@ -194,11 +199,12 @@ def _prepare_dataset(
     from components.data.store.label_checks import check_labels
     from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
-    from components.data.subjects.find import finder_config
+    from components.data.subjects.find import PREPARE_AGAIN_HINT, finder_config
     from registry.build import build
     from registry.config.options import format_option, parse_options
     from registry.runtime import shell
     from registry.subjects import Prompt
+    from registry.wording import format_count
 
     inputs = [*paths, *raw]
     if not inputs:
@@ -251,8 +257,8 @@ def _prepare_dataset(
     if not result.clips:  # one of several processes
         return CommandResult(None, [])
     document = {"folder": folder, **result._asdict()}
-    clips = f"{result.clips} clip{'s' if result.clips != 1 else ''}, {result.new} new"
-    lines = [f"{folder}: {result.frames} frames in {clips}"]
+    clips = f"{format_count(result.clips, 'clip')}, {result.new} new"
+    lines = [f"{folder}: {format_count(result.frames, 'frame')} in {clips}"]
     if result.skipped:
         # a public dataset may lack thousands of clips; the user's own files are all named
         listed = result.skipped if reader.own_recordings else result.skipped[:MAX_LISTED_SKIPS]
@@ -264,8 +270,12 @@ def _prepare_dataset(
         lines.append(
             f"labelled frames: {len(store.labelled)}; keypoints: {len(store.keypoint_names)}"
         )
+    lines += _describe_finders(store)
     findings = check_labels(store)
-    lines += [*reader.notes, *map(str, findings)]
+    lines += reader.notes
+    if any("--subject" in note for note in reader.notes):
+        lines.append(PREPARE_AGAIN_HINT)
+    lines += map(str, findings)
     document["label_findings"] = findings
     if any(finding.is_error for finding in findings):
         return CommandResult(document, lines, FAILED)
@@ -289,6 +299,18 @@ def _prepare_dataset(
                 f"  keypoint-zoo train discovery_frames --cfg-options {option}",
             ]
     return CommandResult(document, lines)
+
+
+def _describe_finders(store: FrameStore) -> list[str]:
+    """Return a line for each finder that has found the subject of some clips."""
+    from registry.wording import format_count
+
+    findings = filter(None, map(store.finding, range(len(store.lengths))))
+    counts = Counter(finding["finder"].removeprefix("detectors/") for finding in findings)
+    return [
+        f"subject finder: {name}, for {format_count(count, 'clip')}"
+        for name, count in counts.items()
+    ]
 
 
 def _list_datasets(name: str | None) -> CommandResult:

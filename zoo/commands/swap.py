@@ -46,10 +46,12 @@ def run(
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
+    from registry.wording import format_count
     from zoo.rendering.edit_pose import swap
 
     with use_device(device):
         count = swap(ref, images, out, box=box, crop=crop, subject=subject)
     return CommandResult(
-        {"out": out, "pictures": count}, [f"{out}: {count} images in {count} poses"]
+        {"out": out, "pictures": count},
+        [f"{out}: {format_count(count, 'image')} in {format_count(count, 'pose')}"],
     )

@@ -385,7 +385,7 @@ def _predict_images(predictor: Predictor, images: ImageList, crop: bool) -> Trac
         _restrict(predictor, images)
         return predictor.run(images, images.path.name).tracks
     if images.is_single_image:
-        raise ValueError("crop=True finds what moves, and this is one image. Leave it out.")
+        raise ValueError("crop=True needs several frames, and this is one image. Leave it out.")
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary, images.path.name)  # the subjects are followed through files
         for t, frame in enumerate(images.iter_frames(0, 0)):

@@ -322,7 +322,7 @@ class Predictor:
         )
         tracks, distance = self._filter(tracks, recording, is_video)
         can_crop = self.crop_scale and self.top_down is None and not recording.is_single_image
-        hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
+        hint = "Add --crop: it was trained on crops around the subject." if can_crop else ""
         needs_labels = [s.diagnostics.report(np.concatenate(s.scores), hint) for s in searches]
         remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
         num_followed = sum(each.num_poses for each in followed)

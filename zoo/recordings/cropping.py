@@ -94,7 +94,7 @@ def list_croppable(path: Path) -> list[Path]:
         OSError: it is a file that cannot be opened as a video.
     """
     if is_single_image(path):
-        raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
+        raise ValueError(f"--crop needs several frames, and '{path}' is one image. Leave it out.")
     if not path.is_dir():
         return [VideoRecording(path).path]
     clips = find_clips(path, left_out=LeftOut(OSError))  # cropping names what is left out

@@ -30,6 +30,7 @@ from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
 from registry.runtime.progress import track_progress, write_line
+from registry.wording import format_count
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
@@ -241,8 +242,8 @@ def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) 
     count = sum(1 for _ in islice(video, reference_frame + 2))
     if count <= reference_frame:
         raise ValueError(
-            f"'{video.path}' has {count} frames, so --reference-frame must be below that, not "
-            f"{reference_frame}."
+            f"'{video.path}' has {format_count(count, 'frame')}, so --reference-frame must be "
+            f"below that, not {reference_frame}."
         )
     if count == 1:
         way = "`keypoint-zoo swap`" if is_portrait else "--absolute"

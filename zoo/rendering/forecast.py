@@ -12,6 +12,7 @@ from components.layers.condition import Choice, find_condition
 from components.visualization.images import BORDER_COLOURS
 from registry.errors import ConfigError
 from registry.protocols import Forecasts
+from registry.wording import format_count
 from zoo.models.load import best_device, load
 from zoo.rendering.animate import check_paths
 from zoo.rendering.canvas import Drawing
@@ -67,7 +68,10 @@ def forecast(
     drawing, fps = Drawing(model, ref, box), DrivingVideo(clip).fps
     context = list(deque(iter_displayed(clip, background=drawing.background), maxlen=model.frames))
     if len(context) < model.frames:
-        raise ValueError(f"'{clip}' has {len(context)} frames, but {ref} must see {model.frames}.")
+        raise ValueError(
+            f"'{clip}' has {format_count(len(context), 'frame')}, but {ref} must see "
+            f"{model.frames}."
+        )
     canvas = drawing.canvas(context[-1])
     drawing.check(context, clip)
     seen = (drawing.canvas(frame).picture for frame in context)

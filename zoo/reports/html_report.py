@@ -12,6 +12,7 @@ from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
 from registry.io.folders import claim_file
+from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score
 from zoo.formatting import format_number
@@ -142,7 +143,9 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
     """Describe the model and its training data, from a run's config or a package's ``training``."""
     if "train" not in cfg:
         data, steps = cfg.get("dataset") or "unknown data", cfg.get("steps")
-        return f"Trained on {data}" + (f" for {steps} iterations." if steps else ".")
+        return f"Trained on {data}" + (
+            f" for {format_count(steps, 'iteration')}." if steps else "."
+        )
     data = cfg["data"]["train"]
     data = data.get("frame_dataset", data)
     root = f" ({data['root']})" if "root" in data else ""

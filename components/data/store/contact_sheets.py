@@ -11,12 +11,14 @@ import numpy as np
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
-from components.visualization.landmarks import draw_landmarks
+from components.visualization.landmarks import draw_landmarks, write_names
 from components.visualization.text import title_strip
+from registry.wording import format_count
 
 NUM_COLUMNS, NUM_ROWS = 8, 4
 TILE_SIZE = 128  # pixels
 MAX_SHEETS = 20
+MAX_LABEL_LENGTH = 16  # characters that fit on a tile
 OUTLINE_COLOUR = (255, 230, 0)
 
 
@@ -24,7 +26,8 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
     """Write ``sheets/<clip>.png`` for the longest clips of a set, with evenly spaced frames.
 
     Frames have the aspect ratio of the recording. Keypoints are drawn where they are annotated,
-    and the outline of the subject where a finder has drawn one.
+    and the outline of the subject where a finder has drawn one. Each has its number in the
+    video, or the name of its image.
     """
     store = FrameStore(root, TILE_SIZE)
     longest = np.sort(np.argsort(-store.lengths, kind="stable")[:MAX_SHEETS])
@@ -35,7 +38,7 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
         tiles = [_draw_tile(store, clip, int(t)) for t in frames]
         tiles += [_blank_tile()] * (-len(tiles) % NUM_COLUMNS)
         rows = [np.hstack(tiles[i : i + NUM_COLUMNS]) for i in range(0, len(tiles), NUM_COLUMNS)]
-        title = title_strip(f"{name}: {length} frames", NUM_COLUMNS * TILE_SIZE)
+        title = title_strip(f"{name}: {format_count(length, 'frame')}", NUM_COLUMNS * TILE_SIZE)
         stem = re.sub(r"[^\w.-]+", "_", name)
         is_taken = any(path.stem == stem for path in paths)
         paths.append(Path(root, "sheets", f"{stem}_{clip}.png" if is_taken else f"{stem}.png"))
@@ -69,4 +72,7 @@ def _draw_tile(store: FrameStore, clip: int, t: int) -> np.ndarray:
     if annotated.any():
         edges = store.edges if annotated.all() else ()
         tile = draw_landmarks(tile, to_pixel(xy[annotated], size) + np.array([left, top]), edges)
+    name = store.frame_name(clip, t)
+    label = str(int(name)) if name.isdecimal() else name[-MAX_LABEL_LENGTH:]
+    write_names(tile, [(label, [3, 11])])
     return tile

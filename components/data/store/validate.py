@@ -85,7 +85,7 @@ def validate_store(root: str | Path) -> ValidationReport:
     if missing:
         errors.append(f"{missing} frames that are listed are missing.")
     if damaged:
-        errors.append(f"{len(damaged)} images are damaged, such as {damaged[0]}.")
+        errors.append(f"damaged images: {len(damaged)}, such as {damaged[0]}.")
     if outside:
         notes.append(f"{outside} of {points} keypoints lie outside what is shown.")
     splits = _count_splits(about, clips, labelled)

@@ -248,13 +248,34 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
                 f"'{out}' was prepared with {what}. Choose another --out. If you have labelled "
                 "this set, its labels are in its points.csv."
             )
+        difference = _describe_difference(key, stored.get(key), requested[key])
         raise ConfigError(
-            f"'{out}' was prepared with {key}={stored.get(key)!r}, not {requested[key]!r}. Choose "
+            f"'{out}' was prepared with {difference}. Choose "
             "another --out. If you have labelled this set, its labels are in its points.csv."
         )
     for statement in OPTIONAL_TABLES:
         database.execute(statement)
     return database
+
+
+def _describe_difference(name: str, stored: Any, requested: Any) -> str:
+    """Return the first setting in which two values differ, such as ``image_size=16, not 32``."""
+    if isinstance(stored, dict) or isinstance(requested, dict):
+        before, now = (v if isinstance(v, dict) else {"type": v} for v in (stored, requested))
+        for key in ("type", *before, *now):
+            if before.get(key) != now.get(key):
+                inner = name if key == "type" else f"{name}.{key}".removeprefix("options.")
+                return _describe_difference(inner, before.get(key), now.get(key))
+        return f"other {name}"
+    if stored is None:
+        return f"the default {name}, not {_format_setting(requested)}"
+    return f"{name}={_format_setting(stored)}, not {_format_setting(requested)}"
+
+
+def _format_setting(value: Any) -> str:
+    if isinstance(value, list):
+        return f"({', '.join(map(_format_setting, value))})"
+    return "the default" if value is None else str(value)
 
 
 def _insert_clips(

@@ -19,13 +19,13 @@ from registry.type_aliases import Array
 DEFAULT_FINDER = "detectors/auto"
 MOTION_FINDER = "detectors/motion"
 POINTING_HINT = (
-    "To choose the subject, crop that recording by itself with another --out, and add --subject "
-    "X,Y: a pixel on it in the first frame, or X,Y@FRAME."
+    "To choose the subject, add --subject X,Y: a pixel on it in the first frame, or X,Y@FRAME."
 )
 BOX_HINT = (
-    "With another --out, try a box around it in a frame where it is large and stands apart: "
+    "Try a box around it in a frame where it is large and stands apart: "
     "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 )
+PREPARE_AGAIN_HINT = "Give --subject to `prepare video` with one recording and another --out."
 PROMPT_TOLERANCE = 0.1  # of a subject's length, by which a point may lie beside its mask
 MIN_PROMPT_SHARE = 0.1  # of the user's box, which the subject must fill
 PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with either

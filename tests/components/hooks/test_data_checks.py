@@ -134,7 +134,7 @@ def test_the_summary_counts_frames_subsets_and_mirror_images():
     assert not said
     assert job.data_descriptions == {
         "train": "1 clip, 4 frames, 64 x 64 (data.train_size uses 3 of 4)",
-        "prior": "20 poses and their mirror images",
+        "prior": f"20 poses and their mirror images, from {job.data.prior['source']}",
     }
     assert "4 frames" in check(FRAMES | {"pair": "random"})[0].data_descriptions["train"]
 
@@ -145,7 +145,7 @@ def test_clips_of_different_shapes_get_a_warning_unless_they_are_padded(train):
     write_clip("clips/b", size=WIDE)
     job, said = check(train)
     assert "64 x 64 in 'a' and 128 x 64 in 'b'" in said
-    assert job.data_descriptions["train"].endswith("and others to 64 x 64, stretched")
+    assert job.data_descriptions["train"].endswith("stretched from several sizes to 64 x 64")
     assert not check(FRAMES | {"fit": "pad"})[1]
 
 

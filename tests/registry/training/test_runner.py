@@ -157,7 +157,7 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
     log = [line.partition(" ")[2] for line in (work / "log.txt").read_text().splitlines()]
     assert "M trained parameters on " in log[0]
     assert "MB of memory" in log[0] or "GB of GPU memory" in log[0]
-    assert log[1] == "data.train: 1 clip, 6 frames, 64 x 48 to 32 x 32, stretched"
+    assert log[1] == "data.train: 1 clip, 6 frames, stretched from 64 x 48 to 32 x 32"
     assert log[2:4] == ["iterations 0 to 4, 2 items each", "learning rate 0.005"]
     assert "curve in work_dirs/mice/curve.png, every 2 iterations a panel" in log[4]
     assert log[5] == "left out: no scores: there is no data/labelled (data.test)"
@@ -167,10 +167,10 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
         assert [line for line in log if line.startswith(f"work_dirs/mice/{name}: ")]
     assert list(summarize_setup(job, 0)) == [
         "training work_dirs/mice for 4 iterations on cpu",
-        "  data: 1 clip, 6 frames, 64 x 48 to 32 x 32, stretched",
+        "  data: 1 clip, 6 frames, stretched from 64 x 48 to 32 x 32",
         "  log: work_dirs/mice/log.txt",
-        "left out: no scores: there is no data/labelled (data.test)",
     ]
+    assert job.summary.count("left out: no scores: there is no data/labelled (data.test)") == 1
     assert next(summarize_setup(job, 2)) == "training work_dirs/mice from iteration 2 to 4 on cpu"
 
 
@@ -296,13 +296,10 @@ def test_more_iterations_are_kept_in_the_config_and_said(tmp_path):
     assert (saved["iterations"], saved["lr_factors"]) == (8, [[2, 1.0], [8, 0.1]])
     log = (work / "log.txt").read_text()
     # at iteration 4 of 8 a third of the way from 1 to 0.1; the run of 4 ended there
-    assert (
-        "train.lr_factors was [[1, 1.0], [4, 0.1]] up to iteration 4; from there on the "
-        "learning rate is multiplied by 0.7 instead of 0.1"
-    ) in log
+    assert ("at iteration 4, the learning rate is 70 % of train.lr instead of 10 %") in log
     # and the run of 8 goes on from its own config.json without a word
     train(load_config(work / "config.json"), work, resume="auto")
-    assert (work / "log.txt").read_text().count("train.lr_factors was") == 1
+    assert (work / "log.txt").read_text().count("the schedule has changed") == 1
 
 
 @pytest.mark.parametrize(

@@ -132,7 +132,7 @@ def test_the_commands_count_the_marks_and_check_data_finds_a_wrong_one(data, cap
     (data / "empty.json").write_text('["clip/000003", "clip/000004"]')
     monkeypatch.setattr(web_server, "run_server", lambda server, browser: server.server_close())
     assert main(["annotate", str(data), "--points", "body", "--frames", "1"]) == 0
-    assert "empty.json: 2 frames are marked as empty" in capsys.readouterr().out
+    assert "empty.json: 2 frames marked as empty" in capsys.readouterr().out
     assert main(["check-data", str(data)]) == 0
     assert "marked as empty: 2 frames" in capsys.readouterr().out
     (data / "empty.json").write_text('["clip/000060"]')

@@ -406,7 +406,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
     code, out, err = ask("predict", model, image, "--out", tmp_path / "two")
     assert (code, out) == (0, "")
     assert err.splitlines() == [
-        f"{tmp_path}/two/a_landmarks.csv: 1 frames, {keypoints['count']} landmarks",
+        f"{tmp_path}/two/a_landmarks.csv: 1 frame, {keypoints['count']} landmarks",
         f"look at the points: {tmp_path}/two/a_landmarks.png",
     ]
     assert (tmp_path / "two/a_landmarks.csv").read_text().splitlines()[1] == line

@@ -51,7 +51,7 @@ def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
         database.execute("UPDATE frames SET points = replace(points, '[20', '[2000')")
     code, out, _ = run_cli(capsys, "check-data", tmp_path / "set")
     assert code == 1
-    assert "error: 1 images are damaged, such as frame 1 of 'squat/0002'." in out
+    assert "error: damaged images: 1, such as frame 1 of 'squat/0002'." in out
     assert "keypoints lie outside what is shown" in out
     assert "no errors" not in out
 

@@ -83,7 +83,7 @@ def test_a_forecast_shows_what_was_seen_and_what_comes(clip, tmp_path, capsys):
         (["edit", MODEL, "{}", "--move", "4:1,1"], "--move needs --out"),
         (["edit", "named-worm", "{}"], "does not reconstruct images"),
         (["forecast", MODEL, "{}", "--out", "x.gif"], "does not forecast"),
-        (["forecast", "forecast-puppets", "{}", "--out", "x.gif"], "has 1 frames, but"),
+        (["forecast", "forecast-puppets", "{}", "--out", "x.gif"], "has 1 frame, but"),
     ],
 )
 def test_what_cannot_be_done_is_reported(words, message, clip, tmp_path, monkeypatch, capsys):
@@ -167,3 +167,19 @@ def test_the_page_shows_a_wide_image_undistorted(clip, tmp_path):
         for selector in ("canvas", "#result"):
             box = page.locator(selector).bounding_box()
             assert box["width"] / box["height"] == pytest.approx(2, abs=0.03)
+
+
+@pytest.mark.slow
+def test_the_page_hides_a_missing_image_and_saves_a_layer_by_its_name(clip):
+    editor = Editor(MODEL, [clip / "00.png"])
+    with opened(create_server(PAGE, editor.handle_request)) as page:
+        page.select_option("#layer", "mask")
+        assert not page.locator("option[value=subject]").count()  # this model has no foreground
+        page.wait_for_selector("#result[data-name=mask]")
+        with page.expect_download() as download:
+            page.click("#save")
+        assert download.value.suggested_filename == "mask.png"
+        page.route("**/state", lambda route: None)  # as if the subject were still being found
+        page.reload()
+        assert page.is_hidden("#result")
+        assert page.is_disabled("#save")

@@ -198,3 +198,11 @@ def test_the_verdict_counts_landmarks_on_a_mask_and_the_area_near_them():
     assert covered == pytest.approx(np.pi * 10**2 / 40**2, abs=0.01)
     points = np.random.default_rng(0).uniform(-1, 1, (9, 3, 2))
     assert count_distinct(np.concatenate((points, points[:, :2] + 0.001), axis=1)) == 3
+
+
+def test_the_command_names_its_finder_and_the_option_that_differs(clip, finder, capsys):
+    out = prepare(clip, "--finder", finder)
+    name = finder.removeprefix("detectors/")
+    assert f"subject finder: {name}, for 1 clip\n" in capsys.readouterr().out
+    assert main(["prepare", "video", str(clip), "--out", str(out), "--finder", "motion"]) == 2
+    assert f"{name}, not detectors/motion. Choose" in capsys.readouterr().err
