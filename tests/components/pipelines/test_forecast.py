@@ -499,7 +499,7 @@ def test_training_starts_with_the_image_model_and_its_states(run):
 def test_every_row_has_all_baselines(run):
     folder, out = run
     rows = json.loads((folder / "runs/forecast/metrics.json").read_text())
-    names = {"copy_last", "constant_velocity", "untrained"}
+    names = {"copy_last", "constant_velocity", "untrained", "start"}
     assert [row["protocol"] for row in rows] == ["psnr", "state"]
     for row in rows:
         assert set(row["baselines"]) == set(row["baseline_extra"]) == names

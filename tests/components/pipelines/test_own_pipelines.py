@@ -107,7 +107,7 @@ def test_a_forecaster_is_scored_on_its_forecast_beside_the_last_frame(configure,
     of_frames, of_states = job.rows
     assert of_frames["value"] == pytest.approx(psnr(0.5), abs=1e-3)
     assert of_frames["baselines"]["copy_last"] == pytest.approx(psnr(frames[:, 1:2]), abs=1e-3)
-    assert list(of_states["baselines"]) == ["untrained"]
+    assert list(of_states["baselines"]) == ["untrained", "start"]
 
 
 def test_a_clip_must_leave_a_frame_to_forecast(configure):
