@@ -191,11 +191,11 @@ def test_a_new_model_gets_its_section_in_the_manual(add_entry, generator):
     add_entry(result | {"value": 1.25}, result | {"value": 2.75, "protocol": "second"})
     model_page = generator("gallery_page").model_page
     text = "\n".join(model_page(zoo.list(["new-flies", "fomm-vox"])))
-    assert "| 3 named keypoints |" in text
+    assert "Finds: 3 named keypoints" in text
     for fact in (
         *("## new-flies", "`head`, `left`, `right`", "needs `--crop`", "Data: flies; CC0"),
-        *("of named keypoints", "weights: mit", "| **this model** | **1.25** | **2.75** |"),
-        "| predict mean | 9 | 9 |\n| ridge pixels | 6.5 | 6.5 |\n| untrained | 40 | 40 |",
+        *("of named keypoints", "weights: mit"),
+        *("**1.25** against 6.5 (ridge pixels)", "**2.75** against 6.5 (ridge pixels)"),
     ):
         assert fact in text
     assert "fomm-vox" not in text
