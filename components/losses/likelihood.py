@@ -16,6 +16,8 @@ from registry.training.step_counter import StepCounter
 class Likelihood(StepCounter):
     """weight * mean over images of the sum over pixels and colours of (render - target)^2 / 2.
 
+    Each pixel is multiplied by ``batch.weight``, if any.
+
     Args:
         weight: loss weight; 0.1 in the official code.
         milestones: training steps at each of which the weight is multiplied by 10;
@@ -36,7 +38,10 @@ class Likelihood(StepCounter):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = at_least_float32(need(outputs, "render", "a pipeline with a decoder"))
         target = need(batch, "target", "the training dataset (data.train)")
-        error = (render - target).square().sum(dim=(1, 2, 3)).mean() / 2
+        squares = (render - target).square()
+        if batch.weight is not None:
+            squares = squares * batch.weight
+        error = squares.sum(dim=(1, 2, 3)).mean() / 2
         factor = 10.0 ** sum((self.done >= step).to(error) for step in self.milestones)
         if self.training:
             self.done += 1

@@ -16,6 +16,7 @@ class PartWindow(nn.Module):
 
     W is sum_k 1 / (1 + (d_k / radius)^2), with d_k the distance to part k of the driving image;
     clipped to 1, set to zero where it does not exceed the threshold, and scaled to sum 1 per image.
+    It is then multiplied by ``batch.weight``, if any.
 
     Args:
         radius: distance from a part at which its weight is 1/2.
@@ -41,6 +42,8 @@ class PartWindow(nn.Module):
         xy = need(outputs, "landmarks", "a pipeline with a bottleneck").xy.detach()
         height, width = render.shape[-2:]
         window = part_window(xy, height, width, self.radius, self.threshold)
+        if batch.weight is not None:
+            window = window * batch.weight
         error = (window * (render - target).square()).sum(dim=(-2, -1))
         return self._weight * error.mean()
 

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32, plane
+from components.ops.warp import warp as warp_image
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import LOSSES
 
@@ -24,7 +25,8 @@ class VectorExchange(nn.Module):
     image. p(v | u) compares descriptors, after that of u was replaced by the mean of the
     descriptors of another image, weighted by their similarity to it. Descriptors therefore have to
     be consistent across individuals. A second term, with the landmarks' reference descriptors in
-    place of the other image, trains these references.
+    place of the other image, trains these references. Each u is multiplied by ``batch.weight`` at
+    T(u), if there is one.
 
     Args:
         weight: loss weight.
@@ -61,6 +63,9 @@ class VectorExchange(nn.Module):
             )
             side = batch.warped.shape[-1] if batch.warped is not None else width
             distances = (torch.cdist(true_positions, positions[None]) * side / 2) ** self.power
+            if batch.weight is not None:
+                weights = warp_image(batch.weight, warp.grid(height, width))
+                distances = distances * weights[strided].flatten(2).mT
         total = descriptors.new_zeros(())
         for auxiliary in (
             image_vectors.roll(1, 0),

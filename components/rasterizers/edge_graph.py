@@ -30,6 +30,7 @@ class EdgeGraph(nn.Module):
         rate: how much faster than other parameters the strengths learn under Adam, whose steps do
             not depend on the size of gradients.
         grid: coordinate convention of the image; ``corners`` in the official code.
+        stride: downsampling factor of the drawing, whose side is H = W = image_size / stride.
 
     Shapes:
         Landmarks with xy (B, K, 2) -> (B, 1, H, W)
@@ -38,7 +39,8 @@ class EdgeGraph(nn.Module):
     Source: autolink sec 3
     """
 
-    fills: Ports = (Port("drawn", channels=1, stride=1, blank=0),)
+    fills: Ports = (Port("drawn", channels=1, blank=0),)
+    _stride = 1  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -48,16 +50,18 @@ class EdgeGraph(nn.Module):
         thickness: float = 1e-3,
         rate: float = 512.0,
         grid: Grid = "half_pixel",
+        stride: int = 1,
     ) -> None:
         super().__init__()
         self.image_size, self.thickness, self.rate, self.grid = image_size, thickness, rate, grid
+        self._stride = stride
         # only its upper triangle is used; a matrix, as in official checkpoints
         initial = torch.randn(num_landmarks, num_landmarks) / 10 - 4
         self.raw = nn.Parameter(initial / rate)
         self.pairs = list(combinations(range(num_landmarks), 2))
 
     def forward(self, landmarks: Landmarks) -> Tensor:
-        size = self.image_size
+        size = self.image_size // self._stride
         a, b = indices(self.pairs, self.raw).unbind(dim=1)
         strengths = F.softplus(self.rate * self.raw[a, b])
         xy, thickness = landmarks.xy, self.thickness

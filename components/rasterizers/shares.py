@@ -24,6 +24,7 @@ class Shares(nn.Module):
         image_size: height and width of the image.
         deviations: standard deviations of the Gaussians, in normalized coordinates; one set of maps
             each.
+        stride: downsampling factor of the maps, whose side is H = W = image_size / stride.
 
     Shapes:
         Landmarks with xy (B, K, 2) -> (B, L (K + 1), H, W): for each of L deviations, K landmarks
@@ -35,16 +36,18 @@ class Shares(nn.Module):
         the number of pixels, which makes large images almost all background
     """
 
-    fills: Ports = (Port("drawn", stride=1, blank=0),)
+    fills: Ports = (Port("drawn", blank=0),)
 
     def __init__(
         self,
         *,
         image_size: int,
         deviations: Sequence[float] = (0.25, 0.25 * 2**0.5, 0.5, 0.5 * 2**0.5, 1.0),
+        stride: int = 1,
     ) -> None:
         super().__init__()
-        self.size, self.deviations = image_size, tuple(deviations)
+        self.size = image_size // stride
+        self.deviations = tuple(deviations)
 
     def forward(self, landmarks: Landmarks) -> Tensor:
         size = self.size

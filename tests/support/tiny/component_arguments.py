@@ -130,6 +130,9 @@ EXAMPLES = {
     "decoders/regions": dict(num_landmarks=3, width=4, levels=1),
     "decoders/spade": dict(num_landmarks=3, appearance_channels=5, width=2),
     "decoders/spade_modules": dict(num_landmarks=3, appearance_channels=5, widths=(8, 6), hidden=4),
+    "decoders/coarse": dict(pose_channels=3, appearance_channels=4, width=4),
+    "compositors/coarse": dict(num_landmarks=3, width=4),
+    "encoders/coarse": dict(num_landmarks=3, width=4),
     "decoders/sanchez": dict(num_landmarks=3, appearance_channels=8, width=4, blocks=1),
     "decoders/zhang": dict(num_landmarks=3, levels=2, appearance_channels=5, width=4),
     "encoders/anchored": dict(

@@ -210,7 +210,7 @@ def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
     np.testing.assert_allclose(shift, [[1, 0, -20], [0, 1, 0]], atol=0.5)
     result = run_autocrop(frames)
     assert result.notes[0].startswith("the camera moves")
-    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[1]
+    assert "--finder features" in result.notes[1]
     [crop] = result.tracks
     apart = off_centre(crop, lambda t: (90 + 30 * np.sin(t / 6), 90))
     assert (apart < 0.25).mean() > 0.9

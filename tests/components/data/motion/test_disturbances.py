@@ -195,10 +195,10 @@ def test_frames_are_listed_briefly():
     )
 
 
-def test_a_scene_that_is_new_in_every_frame_points_to_labels():
+def test_a_scene_that_is_new_in_every_frame_points_to_another_finder():
     rng = np.random.default_rng(0)
     tiles = rng.integers(60, 220, (20, 15, 20, 3), np.uint8)
     result = run(list(tiles.repeat(6, axis=1).repeat(6, axis=2)))
     assert result.tracks == []
     assert "the camera moves" in result.notes[0]
-    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
+    assert "--finder features" in result.notes[0]
