@@ -4,10 +4,12 @@ Paper: He, Wandt and Rhodin, AutoLink: Self-supervised Learning of Human Skeleto
 Outlines by Linking Keypoints, NeurIPS 2022. An image is completed from a fifth of its patches and a
 learned graph of lines between its landmarks.
 Smaller than autolink_celeba.py: images of 64 pixels, and narrow networks on maps of 16, trained
-with Muon. Landmarks start apart. Images are also rotated, scaled and shifted. Lines are thicker,
-and their strengths learn more slowly. The perceptual loss uses ResNet-18 and squared differences.
+with Muon. Landmarks start apart. Images are also rotated, scaled and shifted. The decoder gets one
+colour per patch. Lines are thicker, and their strengths learn more slowly. The perceptual loss uses
+ResNet-18 and squared differences.
 Expects data/photos, with the subject in the middle of each image; name another folder with
---cfg-options data.train.root=PATH. _base_/photos.py has the data and the scoring.
+--cfg-options data.train.root=PATH. _base_/photos.py has the data, the scoring, and further
+differences from the paper.
 Hardware: one CPU core for about five minutes. It downloads ResNet-18 once (47 MB, Apache-2.0).
 """
 
@@ -15,7 +17,7 @@ _base_ = "_base_/photos.py"
 
 num_landmarks = 30
 width = 32
-subject_radius = 0.35  # pixels farther from the centre count little; the image is 2 wide
+weight_deviation = 0.35  # of the Gaussian that weights the pixels; the image is 2 wide
 
 model = dict(
     type="pipelines/reconstruction",
@@ -48,7 +50,7 @@ losses = dict(
 data = dict(
     transforms=[
         dict(type="transforms/flip_pair", time=False),
-        dict(type="transforms/center_weight", deviation=subject_radius),
+        dict(type="transforms/center_weight", deviation=weight_deviation),
         dict(
             type="transforms/tps_pair",
             driving_warp=dict(type="warps/similarity", rotation=20.0, scale=0.15, shift=0.15),

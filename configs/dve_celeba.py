@@ -30,19 +30,19 @@ model = dict(
 )
 losses = dict(exchange=dict(type="losses/vector_exchange"))
 data = dict(
-    train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, crop=face),
+    train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, face_box=face),
     fit=dict(
         type="datasets/celeba",
         root="data/celeba",
         image_size=image_size,
-        crop=face,
+        face_box=face,
         split="mafl_train",
     ),
     test=dict(
         type="datasets/celeba",
         root="data/celeba",
         image_size=image_size,
-        crop=face,
+        face_box=face,
         split="mafl_test",
     ),
     transforms=[

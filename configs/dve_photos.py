@@ -7,7 +7,8 @@ Smaller than dve_celeba.py: images of 64 pixels, and narrow networks on maps of 
 Muon. Warps are similarities, not splines. Descriptors have 16 numbers and a fixed length. Landmarks
 are read from them without labels.
 Expects data/photos, with the subject in the middle of each image; name another folder with
---cfg-options data.train.root=PATH. _base_/photos.py has the data and the scoring.
+--cfg-options data.train.root=PATH. _base_/photos.py has the data, the scoring, and further
+differences from the paper.
 Hardware: one CPU core for about five minutes. It downloads nothing.
 """
 
@@ -16,7 +17,7 @@ _base_ = "_base_/photos.py"
 num_landmarks = 30
 width = 32
 descriptor = 16
-subject_radius = 0.35  # pixels farther from the centre count little; the image is 2 wide
+weight_deviation = 0.35  # of the Gaussian that weights the pixels; the image is 2 wide
 
 model = dict(
     type="pipelines/detector",
@@ -36,7 +37,7 @@ losses = dict(
 data = dict(
     transforms=[
         dict(type="transforms/flip_pair", time=False),
-        dict(type="transforms/center_weight", deviation=subject_radius),
+        dict(type="transforms/center_weight", deviation=weight_deviation),
         dict(
             type="transforms/tps_pair",
             driving_warp=dict(type="warps/similarity", rotation=20.0, scale=0.15, shift=0.25),

@@ -8,7 +8,8 @@ Muon. Warps are similarities, not splines. Landmarks start apart. The appearance
 detector's features. Parts are drawn narrower and equivariance weighs less, since they otherwise
 gather in one place.
 Expects data/photos, with the subject in the middle of each image; name another folder with
---cfg-options data.train.root=PATH. _base_/photos.py has the data and the scoring.
+--cfg-options data.train.root=PATH. _base_/photos.py has the data, the scoring, and further
+differences from the paper.
 Hardware: one CPU core for about five minutes. It downloads nothing.
 """
 
@@ -16,7 +17,7 @@ _base_ = "_base_/photos.py"
 
 num_landmarks = 30
 width = 32
-subject_radius = 0.35  # pixels farther from the centre count little; the image is 2 wide
+weight_deviation = 0.35  # of the Gaussian that weights the pixels; the image is 2 wide
 
 model = dict(
     type="pipelines/reconstruction",
@@ -42,7 +43,7 @@ losses = dict(
 data = dict(
     transforms=[
         dict(type="transforms/flip_pair", time=False),
-        dict(type="transforms/center_weight", deviation=subject_radius),
+        dict(type="transforms/center_weight", deviation=weight_deviation),
         dict(
             type="transforms/tps_pair",
             source_warp=dict(type="warps/similarity", rotation=20.0, scale=0.15, shift=0.15),

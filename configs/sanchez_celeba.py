@@ -54,19 +54,19 @@ losses = dict(
     equivariance=dict(type="losses/equivariance_points", weight=10.0, optional=True),
 )
 data = dict(
-    train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, crop=face),
+    train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, face_box=face),
     fit=dict(
         type="datasets/celeba",
         root="data/celeba",
         image_size=image_size,
-        crop=face,
+        face_box=face,
         split="mafl_train",
     ),
     test=dict(
         type="datasets/celeba",
         root="data/celeba",
         image_size=image_size,
-        crop=face,
+        face_box=face,
         split="mafl_test",
     ),
     transforms=[

@@ -7,7 +7,8 @@ Smaller than thewlis_celeba.py: images of 64 pixels, and narrow networks on maps
 Muon. Warps are similarities, not splines. Each view has its own colours. The softmax has a high
 temperature, because a map that has shrunk to one pixel no longer learns.
 Expects data/photos, with the subject in the middle of each image; name another folder with
---cfg-options data.train.root=PATH. _base_/photos.py has the data and the scoring.
+--cfg-options data.train.root=PATH. _base_/photos.py has the data, the scoring, and further
+differences from the paper.
 Hardware: one CPU core for about five minutes. It downloads nothing.
 """
 

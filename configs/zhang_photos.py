@@ -5,9 +5,11 @@ Paper: Zhang et al., Unsupervised Discovery of Object Landmarks as Structural Re
 concentrated, lie apart, and follow a known warp.
 Smaller than zhang_celeba.py: images of 64 pixels, and narrow networks on maps of 16, trained with
 Muon. Warps are similarities, not splines. A descriptor has two numbers, pooled from the detector's
-features, and landmarks are drawn at one size. Reconstruction has a high weight from the start.
+features, and landmarks are drawn at one size. Reconstruction has a high weight from the start, and
+colours are not jittered.
 Expects data/photos, with the subject in the middle of each image; name another folder with
---cfg-options data.train.root=PATH. _base_/photos.py has the data and the scoring.
+--cfg-options data.train.root=PATH. _base_/photos.py has the data, the scoring, and further
+differences from the paper.
 Hardware: one CPU core for about five minutes. It downloads nothing.
 """
 
@@ -15,7 +17,7 @@ _base_ = "_base_/photos.py"
 
 num_landmarks = 30
 width = 32
-subject_radius = 0.35  # pixels farther from the centre count little; the image is 2 wide
+weight_deviation = 0.35  # of the Gaussian that weights the pixels; the image is 2 wide
 
 model = dict(
     type="pipelines/reconstruction",
@@ -38,7 +40,7 @@ losses = dict(
 data = dict(
     transforms=[
         dict(type="transforms/flip_pair", time=False),
-        dict(type="transforms/center_weight", deviation=subject_radius),
+        dict(type="transforms/center_weight", deviation=weight_deviation),
         dict(
             type="transforms/tps_pair",
             driving_warp=dict(type="warps/similarity", rotation=20.0, scale=0.15, shift=0.15),

@@ -32,7 +32,7 @@ class CelebA:
             of MAFL's training set; "mafl_train" is the rest of MAFL's training set, for fitting
             regressors; "mafl_test" is MAFL's test set.
         image_size: side of the square images.
-        crop: (left, top, width, height) in the 178 x 218 pixels of a file, in place of that centre.
+        face_box: (left, top, width, height) in a file of 178 x 218 pixels, in place of that centre.
 
     Raises:
         FileNotFoundError: part of the data is missing; the message says where to get it.
@@ -49,7 +49,7 @@ class CelebA:
     edges = ((0, 2), (1, 2), (2, 3), (2, 4), (3, 4))
     flip_pairs = ((0, 1), (3, 4))
 
-    crop: tuple[int, int, int, int] | None = None  # for pickles of earlier releases
+    _face_box: tuple[int, int, int, int] | None = None  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -57,15 +57,15 @@ class CelebA:
         root: str,
         split: Literal["train", "mafl_train", "mafl_test"] = "train",
         image_size: int = 128,
-        crop: tuple[int, int, int, int] | None = None,
+        face_box: tuple[int, int, int, int] | None = None,
     ) -> None:
         if split not in SPLITS:
             raise ValueError(
                 f"datasets/celeba: split={split!r} must be one of {', '.join(SPLITS)}."
             )
         self.root, self.split, self.image_size = Path(root), split, image_size
-        check_crop(crop, ALIGNED_SIZE, "datasets/celeba: crop")
-        self.crop = crop
+        check_crop(face_box, ALIGNED_SIZE, "datasets/celeba: face_box")
+        self._face_box = face_box
         folders = sorted(f for f in self.root.glob("Img/img_align_celeba*") if f.is_dir())
         if not folders:
             raise FileNotFoundError(
@@ -136,7 +136,7 @@ class CelebA:
 
     def keypoints(self, index: int) -> Array:
         """Return the five points of a face, (5, 2) float32, without decoding the image."""
-        affine = fit_affine(self._original_size(index), crop=self.crop)
+        affine = fit_affine(self._original_size(index), crop=self._face_box)
         uncropped = to_normalized(self._points[index], affine)
         points: Array = uncropped * np.float32(self._resize_size / self.image_size)
         return points
@@ -148,7 +148,7 @@ class CelebA:
     @property
     def _resize_size(self) -> int:
         """Side before the centre crop; it exceeds `image_size` by an even number."""
-        return self.image_size + (0 if self.crop else 2 * (self.image_size // 8))
+        return self.image_size + (0 if self._face_box else 2 * (self.image_size // 8))
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one face as target and source; `rng` is unused.
@@ -158,7 +158,9 @@ class CelebA:
             used, in pixels of the file; name "<split>/<file without suffix>".
         """
         margin = (self._resize_size - self.image_size) // 2
-        resized = fit_image(read_image(self._path(index)), self._resize_size, crop=self.crop)[0]
+        resized = fit_image(read_image(self._path(index)), self._resize_size, crop=self._face_box)[
+            0
+        ]
         target = resized[
             margin : margin + self.image_size, margin : margin + self.image_size
         ].copy()
@@ -168,7 +170,7 @@ class CelebA:
             "source": target.copy(),
             "keypoints": points,
             "visible": (np.abs(points) <= 1).all(axis=1).astype(np.float32),
-            "size": fit_size(self._original_size(index), crop=self.crop)
+            "size": fit_size(self._original_size(index), crop=self._face_box)
             * np.float32(self.image_size / self._resize_size),
             "name": f"{self.split}/{Path(self.files[index]).stem}",
         }

@@ -153,6 +153,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
     yield from describe_schedule_notes(job)
+    if job.left_out:  # scores that the config asks for: it is not too late to supply their data
+        yield from describe_skipped_scores(job)
 
 
 def describe_data(job: Any) -> dict[str, str]:

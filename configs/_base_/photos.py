@@ -3,6 +3,11 @@
 data/photos holds photographs of one kind of subject, each cropped around it. If data/labelled is a
 prepared set with labels, a regression from the landmarks is fitted on one half of its labelled
 images and scored on the other.
+
+Unlike most of their papers, all these configs find 30 landmarks and mirror half of the images. All
+but Thewlis's weight their pixels by a Gaussian around the centre, whose standard deviation is
+weight_deviation. At 0.35, a pixel halfway to the edge counts a third, and one at the edge hardly at
+all. Raise it for a subject that fills its image.
 """
 
 image_size = 64

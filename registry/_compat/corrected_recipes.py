@@ -23,9 +23,10 @@ MESSAGE = (
     "ones, train in a new folder"
 )
 VARIABLES = ("image_size", "num_landmarks", "width", "descriptor")  # corrected values follow these
-CROPS = tuple(f"data.{split}.crop" for split in ("train", "fit", "test"))
-SIZES = ("image_size", *(key.replace("crop", "image_size") for key in CROPS))
+CROPS = tuple(f"data.{split}.face_box" for split in ("train", "fit", "test"))
+SIZES = ("image_size", *(key.replace("face_box", "image_size") for key in CROPS))
 UNCORRECTED_DIR = SHIPPED_CONFIG_DIR / "_uncorrected"
+DVE_OPTIMIZER = {"type": "Adam", "amsgrad": True}
 ABSENT = object()
 
 
@@ -123,6 +124,16 @@ def find_corrections(cfg: Mapping[str, Any]) -> list[Correction]:
         if _get(cfg, f"{each.part[0]}.type") == each.part[1]
         and any(_get(cfg, key) is not ABSENT for key in each.added)
     ]
+
+
+def allow_muon(cfg: dict[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a config without the optimizer that DVE has gained, if the user asks for Muon."""
+    muon = options.get("train.muon", _get(cfg, "train.muon"))
+    if muon is ABSENT or not muon or _get(cfg, "optim_wrapper.optimizer") != DVE_OPTIMIZER:
+        return cfg
+    if not any("optim_wrapper" in each.added for each in find_corrections(cfg)):
+        return cfg
+    return {key: value for key, value in cfg.items() if key != "optim_wrapper"}
 
 
 def without_corrections(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:

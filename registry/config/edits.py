@@ -12,6 +12,8 @@ from registry.errors import ConfigError
 from registry.typecheck import check_values, get_arguments
 
 NETWORK_ARGUMENTS = ("name", "weights")  # choose a backbone
+# Other parts have arguments of these names, which mean something else.
+OWN_ARGUMENTS = {"warps/tps_solved": ("scale",)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +99,8 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
             dropped = [name for name in inherited if not _takes(cls, node, name)]
             if _is_other_network(cls, old):
                 dropped += [n for n in inherited if n in NETWORK_ARGUMENTS and n not in dropped]
+            own = OWN_ARGUMENTS.get(str(old["type"]), ())
+            dropped += [n for n in inherited if n in own and n not in dropped]
             for name in dropped:
                 del node[name]
             if dropped:

@@ -17,6 +17,7 @@ from mmengine.config import Config
 
 from registry import plugins
 from registry._compat import configs as compat
+from registry._compat.corrected_recipes import allow_muon
 from registry._compat.options import translate_variables, without_regressors_muon
 from registry._compat.signatures import accepts_old_names
 from registry.config import init_from, swaps
@@ -137,7 +138,7 @@ def _resolve_config(
 
     options, part_options = split_recipe_options(cfg, options)
     cfg = without_regressors_muon(with_registered_names(cfg), files, edits, options)
-    cfg, options = override(cfg, options, edits)
+    cfg, options = override(allow_muon(cfg, options), options, edits)
     _check(cfg, source, files, options)
     _complete(cfg, files, edits, options)
 

@@ -131,9 +131,13 @@ def describe_lack_of_gain(row: Mapping[str, Any]) -> list[str]:
         value = row["extra"][RIDGE_KEY]
         suffix = f" {RIDGE_KEY}"
     gain = value - start if row.get("higher_is_better") else start - value
-    if gain > MIN_GAIN * abs(start):
+    scale = abs(start)
+    if row.get("higher_is_better") and row.get("unit", "").startswith("%"):
+        scale = min(scale, abs(100 - start))  # near 100 %, little is left to gain
+    if gain > MIN_GAIN * scale:
         return []
-    return [f"training gained nothing here: {value:.3f}{suffix}, from {start:.3f} at its start"]
+    verdict = "made it worse" if gain < -MIN_GAIN * scale else "gained nothing"
+    return [f"training {verdict} here: {value:.3f}{suffix}, from {start:.3f} at its start"]
 
 
 def _describe_better_baselines(row: Mapping[str, Any]) -> list[str]:
@@ -146,7 +150,7 @@ def _describe_better_baselines(row: Mapping[str, Any]) -> list[str]:
     model = "the trained model"
     lines = describe_lack_of_gain(row)
     covered = {"start"}
-    if row["baselines"].get("start") == row["baselines"].get("untrained"):
+    if lines and row["baselines"].get("start") == row["baselines"].get("untrained"):
         covered.add("untrained")
     for name, value in _scored_baselines(row):
         if name.removesuffix(f" {RIDGE_KEY}") in covered:

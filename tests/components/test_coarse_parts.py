@@ -38,6 +38,8 @@ def test_the_losses_of_two_halves_add_up_to_that_of_the_image(method, key):
     left = (torch.arange(32) < 16).float().expand(2, 1, 32, 32)
     halves = [loss(outputs, replace(batch, weight=weight)) for weight in (left, 1 - left)]
     torch.testing.assert_close(sum(halves), loss(outputs, batch))
+    border = 1 - torch.nn.functional.pad(torch.ones(2, 1, 30, 30), (1, 1, 1, 1))
+    assert loss(outputs, replace(batch, weight=border)) < loss(outputs, batch) / 4
 
 
 @pytest.mark.parametrize(

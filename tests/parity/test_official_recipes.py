@@ -6,7 +6,6 @@ import numpy as np
 import pytest
 import torch
 
-from components.bottlenecks.references import References
 from components.decoders.occlusion_aware import OcclusionAware
 from components.losses.diversity import Diversity
 from components.motions.dense_motion import DenseMotion
@@ -57,7 +56,7 @@ def test_the_points_of_a_cropped_face_follow_its_pixels(name, tmp_path):
     item = build(node).sample(0, np.random.default_rng(0))
     eye = np.argwhere(item["target"][..., 1] > 127).mean(axis=0)[::-1]
     assert item["keypoints"][0] == pytest.approx((2 * eye + 1) / node["image_size"] - 1, abs=0.01)
-    assert item["size"].tolist() == list(node["crop"][2:])
+    assert item["size"].tolist() == list(node["face_box"][2:])
 
 
 def test_dve_has_the_small_network():
@@ -68,7 +67,8 @@ def test_dve_has_the_small_network():
 
 def test_descriptors_can_keep_their_length():
     maps = torch.randn(1, 3, 4, 4)
-    assert References(num_landmarks=2, in_channels=3, scale=None)(maps).descriptors.equal(maps)
+    bottleneck = build(load_config("dve_celeba", {"descriptor": 3})["model"]["bottleneck"])
+    assert bottleneck(maps).descriptors.equal(maps)
 
 
 def test_each_view_of_dve_has_its_own_colours():
@@ -145,3 +145,16 @@ def test_the_trial_step_warns_if_the_decoder_can_copy(name, warps, warns, tmp_pa
         ],
     }
     assert (COPY_WARNING in dry_run(cfg, metrics={})) == warns
+
+
+def test_a_swap_inherits_no_correction_that_means_something_else():
+    cfg = load_config("dve_celeba", {"data.train.type": "datasets/frames"})
+    assert cfg["data"]["train"].keys() == {"type", "root", "image_size"}
+    cfg = load_config("lorenz_video", {"data.transforms.0.driving_warp.type": "warps/similarity"})
+    assert "scale" not in cfg["data"]["transforms"][0]["driving_warp"]
+
+
+def test_muon_replaces_the_optimizer_of_dve():
+    cfg = load_config("dve_celeba", {"train.muon": 3.0})
+    assert cfg["train"]["muon"] == 3
+    assert "optim_wrapper" not in cfg

@@ -123,7 +123,7 @@ def test_train_prints_plain_lines_and_ends_with_the_scores(run):
     )
     (scores,) = json.loads((work / "metrics.json").read_text())
     better = [name for name, v in scores["baselines"].items() if v and v < scores["value"]]
-    assert [line for line in winners if "training gained nothing" not in line] == [
+    assert [line for line in winners if "at its start" not in line] == [
         f"direct: {name.replace('_', ' ')} is better than the trained model here: "
         f"{scores['baselines'][name]:.3f} against {scores['value']:.3f}"
         for name in better

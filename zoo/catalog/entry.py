@@ -36,7 +36,8 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     origin: str = ""  # of weights that are installed, or in the user's Hub namespace
     scope: str = ""  # how far the weights carry: one of index_file.SCOPES, if stated
     unseen_results: tuple[dict[str, Any], ...] = ()  # its weights' scores, as paper_results
-    recipe_results: tuple[dict[str, Any], ...] = ()  # its config's scores, with their command
+    # its config's scores, with their command; the `interval` of several runs is their range
+    recipe_results: tuple[dict[str, Any], ...] = ()
     checkpoint: Mapping[str, Any] = {}  # the authors' file; see index_file.CHECKPOINT_SCHEMA
     method: str = ""  # what ``list --method`` takes
     kind: str = ""  # one of zoo.catalog.method.KINDS, if stated

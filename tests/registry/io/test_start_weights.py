@@ -96,3 +96,9 @@ def test_a_random_start_is_scored_once(tmp_path):
 def test_a_gain_below_one_percent_counts_as_none(value, higher_is_better, warns):
     row = {"value": value, "higher_is_better": higher_is_better, "baselines": {"start": 10.0}}
     assert bool(describe_lack_of_gain(row)) == warns
+
+
+def test_a_percentage_is_judged_by_what_is_left_to_gain():
+    row = {"unit": "%", "higher_is_better": True, "baselines": {"start": 99.0}}
+    assert not describe_lack_of_gain(row | {"value": 99.9})
+    assert "made it worse" in describe_lack_of_gain(row | {"value": 98.5})[0]

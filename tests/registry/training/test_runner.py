@@ -169,6 +169,7 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
         "training work_dirs/mice for 4 iterations on cpu",
         "  data: 1 clip, 6 frames, stretched from 64 x 48 to 32 x 32",
         "  log: work_dirs/mice/log.txt",
+        "left out: no scores: there is no data/labelled (data.test)",
     ]
     assert job.summary.count("left out: no scores: there is no data/labelled (data.test)") == 1
     assert next(summarize_setup(job, 2)) == "training work_dirs/mice from iteration 2 to 4 on cpu"
