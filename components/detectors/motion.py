@@ -22,6 +22,7 @@ from components.data.motion.blobs import (
 from components.data.motion.camera import MAX_STATIC_SHIFT, camera_compensated_blobs, camera_motion
 from components.data.motion.crop_boxes import track_boxes
 from components.data.motion.crop_notes import (
+    FEATURES_HINT,
     LABELS_HINT,
     UNSTEADY_NOTE,
     describe_disturbances,
@@ -106,8 +107,8 @@ class Motion:
         """
         if not footage.has_one_size:
             raise ValueError(
-                "the images have different sizes, so they are not frames of one recording. Take "
-                "whole images with --set autocrop=false."
+                "the images have different sizes, so they are not frames of one recording. To use "
+                "whole images, leave out --crop, or give `prepare video` --set autocrop=false."
             )
         samples, fps = footage.samples, footage.fps
         background, threshold = estimate_background(samples)
@@ -116,7 +117,7 @@ class Motion:
         # Aligning helps only if distant frames have something in common.
         is_static = not changes_much or camera_motion(samples) <= MAX_STATIC_SHIFT
         is_unsteady = changes_much and is_static  # as when frames have too little in common
-        notes = [] if is_static else [f"subjects are then harder to find. {LABELS_HINT}"]
+        notes = [] if is_static else [f"subjects are then harder to find. {FEATURES_HINT}"]
         if is_static:
             found = _subtract(footage, background, threshold)
         else:
@@ -169,10 +170,7 @@ class Motion:
         notes += _describe_size(tracks, scale)
         if not multiple and not any(np.ptp(boxes, axis=0).any() for boxes in crops):
             background = inpaint_foreground(background, samples)
-            notes.append(
-                "the subject stays within one crop, so the crop is static. To see more around it, "
-                "prepare with --set crop_scale=3."
-            )
+            notes.append("the subject stays within one crop, so the crop is static.")
         unsure = [t for pair in zip(tracks, crops) for t in _find_unsure(*pair, found.occluders)]
         scene = background if is_static else None
         return Subjects(

@@ -67,7 +67,7 @@ class Drawing:
             raise ConfigError(
                 f"{option} needs a model that renders at the picture's size, and {self._ref} does "
                 "not. Leave it out, or train a config such as fomm_video_warp or "
-                "factorized_video_warp."
+                "factorized_clip."
             )
 
     def canvas(self, picture: Image) -> Canvas:
@@ -126,8 +126,7 @@ def check_layer(layer: str, names: Sequence[str]) -> None:
     needed = {"render": (), CUTOUT: ("foreground", "mask")}.get(layer, (layer,))
     if not set(needed) <= set(names):
         raise ValueError(
-            f"this model has no layer '{layer}'. Those of factorized_video_warp have "
-            f"{', '.join(LAYERS)}."
+            f"this model has no layer '{layer}'. Those of factorized_clip have {', '.join(LAYERS)}."
         )
 
 

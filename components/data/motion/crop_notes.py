@@ -14,9 +14,10 @@ LABELS_HINT = (
     "With a few labels, `fit` learns a detector instead: run `prepare video` with "
     "--set autocrop=false, then `annotate` and `fit`."
 )
+FEATURES_HINT = "For such a recording, try --finder features."
 UNSTEADY_NOTE = (
     "much of the image changes, as when the camera moves or the subject is very close, so the "
-    f"whole image is used. {LABELS_HINT}"
+    f"whole image is used. {FEATURES_HINT}"
 )
 
 
