@@ -1,9 +1,10 @@
-"""Draw the pictures of the README and the guides, from generated clips that are not trained on.
+"""Draw the pictures of the README and the guides, from generated clips.
 
     python tools/zoo/make_figures.py [NAME ...] [--work DIR]
 
-The clips are fixed by their numbers, and no frame is left out. `swap` and `forecast` first train
-forecast_subject on other such clips, for half an hour on one core; --work keeps that run.
+The clips are fixed by their numbers, and no frame is left out. `overview` runs the README's
+commands on its clip, for some minutes. `swap` and `forecast` first train forecast_subject on other
+clips than they show, for half an hour on one core. --work keeps these runs.
 """
 
 from __future__ import annotations
@@ -16,34 +17,41 @@ from tempfile import TemporaryDirectory
 
 import numpy as np
 import torch
+from handheld_clip import HEIGHT, WIDTH, draw_horse_clip
 from make_gallery import (
     FRAME_MS,
-    NUM_FRAMES,
     ROOT,
     WEBP_OPTIONS,
-    draw_poses,
-    find_edges,
-    find_poses,
     join,
     titled,
     to_images,
 )
-from make_portraits import animate_drawing
-from PIL import Image
+from PIL import Image, ImageDraw, ImageFont
 from preview_clips import draw_person
 from previews import Array, Panel, colour, side_by_side, to_tensor
 
 import registry
 import zoo
 from components.data.media.video_writer import write_video
+from components.data.motion.windows import move_window
 from components.data.rodents.body import KEYPOINT_NAMES
 from components.data.rodents.coats import COATS
 from components.data.rodents.scenes import Scene
+from components.data.store.reader import FrameStore
 from components.datasets.figures import Figures
+from zoo.cli import main as run_command
 
 SIDE = 176  # of a panel, in pixels
 TRUNK = KEYPOINT_NAMES.index("trunk")
 TRAINING_CLIPS = range(100, 145)
+OVERVIEW_REDUCTION = 2  # of the clip's frames
+CLICKED_JOINTS = {
+    "nose": "nose",
+    "withers": "withers",
+    "tail": "tail_base",
+    "elbow": "right_elbow",
+    "hock": "right_hock",
+}
 Images = Sequence[Image.Image]
 
 
@@ -52,25 +60,62 @@ def with_titles(panels: Mapping[str, Images]) -> Images:
     return join([[*titled(frames, title)] for title, frames in panels.items()])
 
 
-def with_points(name: str, clip: Array, has_limbs: bool = True) -> Images:
-    """Return a clip (T, H, W, 3) with the points that a bundled model finds."""
-    xy = find_poses(model := zoo.load(name), clip)
-    edges = find_edges(model, xy)[0] if has_limbs else ()
-    return draw_poses([*map(Image.fromarray, clip)], xy, edges)
+def run_readme(work: Path, clip: Array, joints: Mapping[str, Array]) -> None:
+    """Run the README's commands; the true joints of the first frame stand in for the clicks."""
+    work.mkdir(parents=True, exist_ok=True)
+    if not (work / "clip.mp4").is_file():
+        write_video(work / "clip.mp4", clip, 24)
+    header = ",".join(f"{name}_{axis}" for name in CLICKED_JOINTS for axis in "xy")
+    row = ",".join(f"{value:.1f}" for name in CLICKED_JOINTS.values() for value in joints[name][0])
+    (work / "clicks.csv").write_text(f"file,{header}\nclip/000000,{row}\n", "utf-8")
+    commands = (
+        "prepare video {0}/clip.mp4 --out {0}/set",
+        "train discovery_frames --work-dir {0}/run --resume --cfg-options data.train.root={0}/set",
+        "predict {0}/run {0}/set --out {0}/landmarks",
+        "fit {0}/set --labels {0}/clicks.csv --out {0}/named",
+        "predict {0}/named {0}/set --out {0}/points",
+    )
+    for command in commands:
+        with torch.enable_grad():
+            if run_command([word.format(work) for word in command.split()]):
+                raise SystemExit(f"failed: keypoint-zoo {command.format(work)}")
 
 
-def draw_overview() -> Images:
-    """Return four jobs of the bundled models."""
-    arena = Scene((8, 2), (SIDE, SIDE), 3 * NUM_FRAMES, (56, 56), (1, 1), None, "black", "plain")
-    rodent = np.stack([arena.render(3 * t).image for t in range(NUM_FRAMES)])
-    signer = draw_person(1, SIDE, upper_body=True)
-    portrait = animate_drawing(zoo.load("flow-portraits"), SIDE, NUM_FRAMES)[-1]
+def with_points(frames: Images, results: Path, *, show_names: bool = False) -> Images:
+    """Return the overview's reduced frames with the points that ``predict`` wrote to a folder."""
+    tracks = zoo.Tracks.load(results / "clip_landmarks.csv")
+    poses = (tracks.xy[:, 0] + 0.5) / OVERVIEW_REDUCTION - 0.5
+    style = {"font": ImageFont.load_default(11), "stroke_width": 1, "stroke_fill": "black"}
+    images = []
+    for frame, pose in zip(frames, poses, strict=True):
+        panel = Panel(frame)
+        panel.pose(pose[None], (), radius=3.5)
+        images.append(panel.finish())
+        if show_names:
+            for name, (x, y) in zip(tracks.names, pose):
+                ImageDraw.Draw(images[-1]).text((x, y - 6), name, anchor="ms", **style)
+    return images
+
+
+def draw_overview(work: Path) -> Images:
+    """Return a clip from a moving camera, and what the README's commands find in it."""
+    clip, joints = draw_horse_clip()
+    if not (work / "points/clip_landmarks.csv").is_file():
+        run_readme(work, clip, joints)
+    frames = [Image.fromarray(frame).reduce(OVERVIEW_REDUCTION) for frame in clip]
+    store = FrameStore(work / "set", 256)
+    cutouts = []
+    for t, frame in enumerate(frames):
+        whole = (0, 0, WIDTH, HEIGHT)
+        mask = move_window(store.subject_mask(0, t), store.window(0, t), whole, frame.size)
+        opacity = Image.fromarray((255 * mask).astype(np.uint8))
+        cutouts.append(Image.composite(frame, Image.new("RGB", frame.size, "gainsboro"), opacity))
     return with_titles(
         {
-            "people": with_points("named-person-v2", draw_person(0, SIDE)),
-            "animals": with_points("named-rodent-v2", rodent),
-            "landmarks without labels": with_points("factorized-upper-body", signer, False),
-            "an animated picture": [*map(Image.fromarray, portrait)],
+            "a clip": frames,
+            "its mask, without labels": cutouts,
+            "landmarks, without labels": with_points(frames, work / "landmarks"),
+            "from one labelled frame": with_points(frames, work / "points", show_names=True),
         }
     )
 
@@ -157,7 +202,7 @@ def main() -> None:
     parser.add_argument("--work", metavar="DIR", type=Path, default="work_dirs/figures")
     args = parser.parse_args()
     pictures: dict[str, Callable[[], Images]] = {
-        "overview": draw_overview,
+        "overview": partial(draw_overview, args.work / "overview"),
         "rodents": draw_rodents,
         "figures": draw_training_figures,
         "arenas": draw_arenas,
