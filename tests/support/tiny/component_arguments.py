@@ -378,6 +378,7 @@ EXAMPLES = {
     "transforms/both_ways": {},
     "transforms/color_jitter": {},
     "transforms/difference_target": {},
+    "transforms/center_weight": {},
     "transforms/edge_weight": {},
     "transforms/flip_pair": dict(time=False),  # the example batch has flow
     "transforms/mask_patches": {},

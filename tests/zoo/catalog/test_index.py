@@ -395,6 +395,7 @@ def test_filters_take_globs_and_any_of_several():
         "lorenz-cathead",
         "lorenz-celeba",
         "lorenz-h36m",
+        "lorenz-photos",
         "lorenz-video",
     ]
     assert names(task="motion-transfer", dataset=("bair", "uva-*")) == [

@@ -70,7 +70,7 @@ def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
     assert "keypoint-zoo animate flow-portraits photo.jpg clip.mp4" in text
     rows = {line.split()[0]: line.split()[-3:] for line in lines if line}
     assert rows["keypointgan"] == ["keypointgan_h36m", "keypointgan_frames", "both"]
-    assert rows["factorized"] == ["factorized_bbc", "factorized_video", "bundled"]
+    assert rows["factorized"] == ["factorized_bbc", "factorized_clip", "bundled"]
     assert rows["imm"] == ["imm_celeba", "imm_video", "authors'"]
 
 

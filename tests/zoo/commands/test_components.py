@@ -68,7 +68,7 @@ def test_roles_and_their_names():
     listed = {row["role"]: row["names"] for row in result.document["roles"]}
     assert listed == {role: table.names() for role, table in ROLES.items()}
     assert any(line.startswith("encoders: Encodes an image into ") for line in result.lines)
-    compositors = "add, inpaint, mask_blend, opacity"
+    compositors = "add, coarse, inpaint, mask_blend, opacity"
     assert f"  {compositors}" in result.lines
     assert result.document["problems"] == []
 

@@ -72,4 +72,4 @@ def test_contact_sheets_keep_the_aspect_ratio(tmp_path, shape, expected):
     prepare(Reader(partial(iter_noise, 1, (*shape, 3))), tmp_path, origin={})
     with Image.open(write_contact_sheets(tmp_path)[0]) as sheet:
         content = np.asarray(sheet)[-128:, :128].min(axis=2) < 255
-    assert (content.any(axis=1).sum(), content.any(axis=0).sum()) == expected
+    assert (content[:, 64].sum(), content[64].sum()) == expected
