@@ -55,6 +55,12 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
         "data, or the recordings of one rig, and shows what a method can learn on a CPU. For your "
         "own subject, [train a model](../index.md#which-use-is-yours)."
     )
+    yield wrap(
+        "Their scores have the names that the commands print. *Containment* is the share of the "
+        "landmarks' heatmaps that lies on the subject, and *state error* is the error of forecast "
+        "landmarks. The baselines *copy source* and *copy last* return a given frame unchanged, "
+        "and *uniform map* is a flat heatmap. An *item* is one test image or clip."
+    )
     for title in titles[1:]:
         if groups[title]:
             yield f"## {title}"

@@ -24,6 +24,8 @@ from registry.contract import Batch, Outputs
 from registry.data.loader import RunCache, SeededDataset, collate, iter_batches, to_batch
 from registry.evaluation.evaluator import evaluate
 from registry.evaluation.results_table import format_results
+from registry.io import checkpoint
+from registry.io.start_weights import read_start
 from registry.training.job import Job
 from registry.training.runner import prepare_training_data, train
 from registry.training.work_dir import load_pipeline
@@ -571,7 +573,8 @@ def test_evaluation_without_the_run_gives_the_same_rows(run):
     folder, out = run
     cfg = json.loads((folder / "runs/forecast/config.json").read_text())
     pipeline = load_pipeline(cfg, folder / "runs/forecast/last.pth")
-    rows = json.loads(json.dumps(evaluate(pipeline, cfg, selection="last")))
+    start = read_start(checkpoint.load(folder / "runs/forecast/last.pth"))
+    rows = json.loads(json.dumps(evaluate(pipeline, cfg, selection="last", start=start)))
     assert rows == json.loads((folder / "runs/forecast/metrics.json").read_text())
     log = (folder / "runs/forecast/log.txt").read_text()
     assert all(line in log for line in format_results(rows).splitlines())

@@ -199,7 +199,7 @@ def test_initial_weights_follow_a_swap(tmp_path):
         ("factorized", "bottleneck", dict(name="bottlenecks/coordinates"),
          "'losses/on_moving' .* 'bottlenecks/coordinates' .* landmarks.prob.*ks/gaussian"),
         ("factorized", "decoder", dict(name="decoders/moved"),
-         "does not fit Decoder: .* fit as model.decoder: decoders/conditional"),
+         "does not fit Decoder: .* fit as model.decoder: .*decoders/conditional"),
     ],
 )  # fmt: skip
 def test_a_misfit_names_both_parts_the_reason_and_parts_that_fit(method, slot, node, message):

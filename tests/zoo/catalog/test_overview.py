@@ -71,7 +71,7 @@ def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
     rows = {line.split()[0]: line.split()[-3:] for line in lines if line}
     assert rows["keypointgan"] == ["keypointgan_h36m", "keypointgan_frames", "both"]
     assert rows["factorized"] == ["factorized_bbc", "factorized_clip", "bundled"]
-    assert rows["imm"] == ["imm_celeba", "imm_video", "authors'"]
+    assert rows["imm"] == ["imm_celeba", "imm_photos", "authors'"]
 
 
 def test_every_entry_is_listed_once_with_its_method_and_once_among_all(capsys):
