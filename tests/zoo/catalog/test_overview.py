@@ -112,7 +112,7 @@ def test_info_sets_a_model_beside_its_successor_on_the_same_data(capsys):
 
 def test_info_takes_a_config_and_gives_its_baselines_and_command(capsys):
     text = printed(capsys, "info", "factorized_signers")
-    assert re.search(r"baseline: the same before its first step +65.6", text)
+    assert re.search(r"baseline: the model before training +65.6", text)
     assert "keypoint-zoo train factorized_signers --cfg-options data.train.root=CLIPS" in text
 
 
