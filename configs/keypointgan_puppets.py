@@ -1,4 +1,4 @@
-"""KeypointGAN, small, on generated puppets: the main job; needs no download and no GPU.
+"""A small KeypointGAN that learns the joints of generated puppets; needs no download and no GPU.
 
 Paper: Jakab et al., Self-supervised Learning of Interpretable Keypoints from Unlabelled Videos,
 CVPR 2020. It has no results on puppets; the goal here is 0.3 of the error of predicting the mean

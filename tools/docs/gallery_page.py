@@ -79,9 +79,11 @@ def _group(entry: zoo.Entry, config: dict[str, Any]) -> str:
 
 def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     keypoints = config["keypoints"]
-    finds = overview.describe_outputs(config)
+    finds, _, verb = overview.describe_outputs(config).partition(", ")
     if keypoints["semantics"] == "annotated":
         finds += ": " + ", ".join(f"`{name}`" for name in keypoints["names"])
+    if verb:
+        finds += f". It also {verb}."
     size = config["preprocess"]["image_size"]
     inputs = f"{size} x {size} pixels" if size else ""
     if overview.get_crop_scale(config):
@@ -90,7 +92,8 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
         "Finds": finds,
         "Input": inputs,
         "Downloads once": ", ".join(f"`{row['repo_id']}`" for row in config.get("backbones", ())),
-        "Data": "; ".join(filter(None, (entry.dataset, entry.data_licence))),
+        "Training data": entry.dataset,
+        "Its source and licence": entry.data_licence,
         "Licence of the weights": entry.license,
     }
     yield f"### {entry.name}"

@@ -193,8 +193,8 @@ def test_a_new_model_gets_its_section_in_the_manual(add_entry, generator):
     text = "\n".join(model_page(zoo.list(["new-flies", "fomm-vox"])))
     assert "Finds: 3 named keypoints" in text
     for fact in (
-        *("## new-flies", "`head`, `left`, `right`", "needs `--crop`", "Data: flies; CC0"),
-        *("of named keypoints", "weights: mit"),
+        *("## new-flies", "`head`, `left`, `right`", "needs `--crop`", "data: flies"),
+        *("of named keypoints", "licence: CC0", "weights: mit"),
         *("**1.25** against 6.5 (ridge pixels)", "**2.75** against 6.5 (ridge pixels)"),
     ):
         assert fact in text
