@@ -138,7 +138,7 @@ class Regression(KeypointScore):
         annotated = is_known.any(axis=-1)
         row["extra"]["frames fitted on"] = float(annotated.sum())
         num_parameters = self._features(self.fit_predictions[0], self.intercept).shape[1]
-        if annotated.sum() < num_parameters:
+        if annotated.sum() <= num_parameters:
             row.setdefault("warnings", []).append(
                 f"least squares fits {num_parameters} parameters per coordinate on "
                 f"{annotated.sum()} frames, so its score says little: look at the one with ridge"

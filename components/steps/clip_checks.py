@@ -60,7 +60,9 @@ def _check_shapes(dataset: Any, is_prepared: bool) -> Iterator[str]:
     narrow, wide = min(sizes, key=aspects.__getitem__), max(sizes, key=aspects.__getitem__)
     ratio = aspects[wide] / aspects[narrow]
     if ratio > MAX_STRETCH_RATIO:
-        examples = ("{} x {} in '{}'".format(*size, sizes[size]) for size in (narrow, wide))
+        examples = ["{} x {} in '{}'".format(*size, sizes[size]) for size in (narrow, wide)]
+        if sizes[narrow] == sizes[wide]:  # one folder of photographs
+            examples[0] = "{} x {}".format(*narrow)
         remedy = "prepare them with --fit pad" if is_prepared else "set data.train.fit=pad"
         yield (
             f"warning: the frames of data.train have different shapes, {' and '.join(examples)}. "

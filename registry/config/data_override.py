@@ -37,12 +37,31 @@ from registry._compat import configs as compat
 from registry.config.edits import Edit
 from registry.config.files import is_resolved, move_custom_imports, read_config, unused_variables
 from registry.config.inheritance import MERGED_KEYS
+from registry.config.locations import locate_config
 from registry.config.options import select_variables
 from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair
 
 TRAINING_DATASETS = ("train", "prior")
+
+
+def locate_data(data: str | Path) -> Path:
+    """Return the file of the config whose data a method should use.
+
+    Raises:
+        ConfigError: there is none, as when a folder of images is given instead.
+    """
+    try:
+        return locate_config(data)
+    except ConfigError:
+        if not Path(data).is_dir():
+            raise
+    raise ConfigError(
+        f"--data takes a config, but '{data}' is a folder. Give the folder as data.train.root to "
+        "learn from it, or as data.fit.root and data.test.root to score on it. These settings "
+        "follow --cfg-options, or --grid in `compare`."
+    )
 
 
 def read_with_data(

@@ -22,7 +22,7 @@ from registry._compat.options import translate_variables, without_regressors_muo
 from registry._compat.signatures import accepts_old_names
 from registry.config import init_from, swaps
 from registry.config.class_names import with_registered_names
-from registry.config.data_override import read_with_data
+from registry.config.data_override import locate_data, read_with_data
 from registry.config.edits import Edit
 from registry.config.files import (
     RESOLVED_CONFIG_MESSAGE,
@@ -81,7 +81,7 @@ def load_config(
     Raises:
         ConfigError: the config does not exist, or a key is unknown.
     """
-    data_file = None if data is None else locate_config(data)
+    data_file = None if data is None else locate_data(data)
     changes: Mapping[str, Any] = {}
     if isinstance(ref, Config):
         ref, changes = _split_config_object(ref)

@@ -82,10 +82,13 @@ def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[
                 f"fit={own['fit']}. Prepare it again with --fit {stated}."
             )
         if name in SCORED_SPLITS and _differs(own, record):
+            example = ""
+            if record.get("fit") and own.get("fit") != record["fit"]:
+                example = f", as with data.{name}.fit={record['fit']} for a folder"
             lines.append(
                 f"warning: the frames of data.{name} are {summarize(own)}, but the training frames "
                 f"are {summarize(record)}. Predictions follow the training frames, so the scores "
-                "may not hold for them. Make the frames of both datasets alike."
+                f"may not hold for them. Make the frames of both datasets alike{example}."
             )
     return lines
 

@@ -71,7 +71,7 @@ def run(
     from registry.evaluation.results_table import align_columns
     from registry.runtime.device import use_device
     from registry.training.runner import Interrupted
-    from zoo.reports.result_tables import comparison_tables
+    from zoo.reports.result_tables import collect_notes, comparison_tables, describe_best_baselines
     from zoo.training.sweep import compare
 
     try:
@@ -88,6 +88,8 @@ def run(
     for title, rows in comparison_tables(comparison["runs"], comparison["without_labels"]).items():
         if title == "All":
             lines += [*align_columns(rows, terminal_width()), ""]
+            lines += describe_best_baselines(comparison["runs"])
+            lines += [f"note: {note}" for note in collect_notes(comparison["runs"])]
             lines += _describe_units(comparison["runs"])
         elif title in ("Choosing without labels", "Failed"):
             lines += [title, *align_columns(rows, terminal_width()), ""]

@@ -10,7 +10,7 @@ import torch
 
 from registry.build import build
 from registry.config.sections import parse_section
-from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.data.loader import LazyDatasets, evenly_spaced, sample_fixed
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.evaluation.evaluator import build_baselines
 from registry.io.start_weights import Weights
@@ -22,6 +22,10 @@ METRICS = {
 MAX_FRAMES = 300
 # Jitter needs consecutive frames, and the background estimate frames from the whole clip.
 GROUP_SIZE = 3
+NUM_COMPARED_PAIRS = 16
+# Consecutive photographs differ about as much as distant ones, and by more than a camera's noise.
+MIN_RELATIVE_CHANGE = 0.8
+MIN_CHANGE = 20  # grey levels of 255
 
 
 def score_without_labels(
@@ -44,7 +48,8 @@ def score_without_labels(
 
     Returns:
         Rows like those of a metrics.json, one for each of `METRICS` that the pipeline and the data
-        support. Empty if the pipeline finds no landmarks, or there are no images.
+        support; photographs have no jitter. Empty if the pipeline finds no landmarks, or there are
+        no images.
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
     metrics = {
@@ -62,6 +67,8 @@ def score_without_labels(
         "labelled_only"
     ):  # labelled frames are rarely consecutive
         dataset = build({**dataset_cfg, "labelled_only": False}, "data.train", "datasets")
+    if _shows_photographs(dataset):  # it would reward landmarks that ignore the image
+        metrics.pop("jitter", None)
     eval_datasets.replace("test", _FrameGroups(dataset))
     eval_cfg = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device
@@ -112,6 +119,18 @@ def _choose_split(datasets: LazyDatasets) -> str | None:
             if (item["source"] != item["target"]).any():
                 return name
     return fallback
+
+
+def _shows_photographs(dataset: Any) -> bool:
+    """Return whether consecutive items are unrelated images, rather than frames of a video."""
+    if len(dataset) < GROUP_SIZE:
+        return False
+    indices = evenly_spaced(len(dataset) - 1, NUM_COMPARED_PAIRS)
+    images = np.array([sample_fixed(dataset, i)["target"] for i in indices], np.float32)
+    following = np.array([sample_fixed(dataset, i + 1)["target"] for i in indices], np.float32)
+    distant = np.roll(images, len(images) // 2, axis=0)
+    change = np.abs(images - following).mean()
+    return bool(change > max(MIN_CHANGE, MIN_RELATIVE_CHANGE * np.abs(images - distant).mean()))
 
 
 class _FrameGroups:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.evaluation.results_table import RIDGE_KEY
 from registry.io.folders import replace_outputs
+from zoo.catalog.overview import describe_best_baseline
 from zoo.formatting import format_number, to_json
 from zoo.reports.html_pages import Table, write_tables, write_text
 
@@ -70,6 +72,8 @@ def label_free_agreement(results: Sequence[Result]) -> list[dict[str, Any]]:
             if np.ptp(score_values) == 0 or np.ptp(error_values) == 0:
                 continue
             correlation, p_value = spearmanr(score_values, sign * error_values)
+            # SciPy's approximation gives 0 for a perfect order, which chance reaches this often.
+            p_value = max(p_value, 2 / math.factorial(len(pairs)))
             agreement.append(
                 {
                     "score": score,
@@ -160,6 +164,48 @@ def _format_mean_and_range(values: Sequence[float]) -> str:
     )
 
 
+def collect_notes(results: Sequence[Result]) -> list[str]:
+    """Return the scores that were left out, and the warnings about the others, each once.
+
+    A note that concerns only some runs names their groups.
+    """
+    finished = [result for result in results if "failed" not in result]
+    groups: dict[str, set[str]] = {}
+    for result in finished:
+        warnings = (text for row in result["scores"] for text in row.get("warnings", ()))
+        for note in (*result.get("left_out", ()), *warnings):
+            groups.setdefault(note, set()).add(result["group"])
+    all_groups = {result["group"] for result in finished}
+    return [
+        note if names == all_groups else f"{', '.join(sorted(names))}: {note}"
+        for note, names in groups.items()
+    ]
+
+
+def describe_best_baselines(results: Sequence[Result]) -> list[str]:
+    """Return a line for the strongest baseline of each score, among the runs with the same data."""
+    comparable: dict[tuple[str, str | None], list[tuple[str, Mapping[str, Any]]]] = {}
+    for result in results:
+        for row in result.get("scores", ()):
+            key = row["protocol"], row.get("of", {}).get("digest")
+            comparable.setdefault(key, []).append((result["group"], row))
+    protocols = [protocol for protocol, _ in comparable]
+    lines = []
+    for (protocol, _), rows in comparable.items():
+        first = rows[0][1]
+        choose = max if first["higher_is_better"] else min
+        baselines: dict[str, float] = {}
+        for _, row in rows:
+            for name, value in row["baselines"].items():
+                if value is not None:
+                    baselines[name] = choose(value, baselines.get(name, value))
+        groups = ", ".join(dict.fromkeys(group for group, _ in rows))
+        title = f"{protocol} of {groups}" if protocols.count(protocol) > 1 else protocol
+        if best := describe_best_baseline({**first, "baselines": baselines}):
+            lines.append(f"strongest baseline for {title}: {best}")
+    return lines
+
+
 def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> dict[str, Any]:
     """Write ``compare.json``, ``compare.md`` and ``compare.html``.
 
@@ -169,7 +215,7 @@ def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> di
     """
     agreement = label_free_agreement(results)
     document = {"minutes": minutes, "runs": list(results), "without_labels": agreement}
-    notes = dict.fromkeys(note for result in results for note in result.get("left_out", ()))
+    notes = collect_notes(results)
     images = {}
     for name, plot in plot_settings(results).items():
         images[name] = out / f"{name.partition(' ')[0]}.png"
@@ -177,7 +223,7 @@ def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> di
     replace_outputs(out, "compare", images.values())
     images |= {r["name"]: out / r["panel"] for r in results if r.get("panel")}
     title = f"{len(results)} runs of {minutes:g} minutes"
-    write_tables(out / "compare", title, comparison_tables(results, agreement), [*notes], images)
+    write_tables(out / "compare", title, comparison_tables(results, agreement), notes, images)
     write_text(out / "compare.json", json.dumps(to_json(document), indent=2))
     return document
 

@@ -179,13 +179,17 @@ def test_moving_region_by_hand():
 # all of them
 
 
-def test_a_method_that_learns_from_single_images_is_scored_by_what_needs_no_pairs(tmp_path):
-    images = np.random.default_rng(0).integers(0, 255, (9, 32, 32, 3), np.uint8)
+@pytest.mark.parametrize("is_video", [True, False])
+def test_single_images_are_scored_by_what_needs_no_pairs(tmp_path, is_video):
+    images = np.random.default_rng(0).integers(0, 255, (9, 4, 4, 3), np.uint8)
+    images = images.repeat(8, axis=1).repeat(8, axis=2)
+    if is_video:
+        images = np.stack([np.roll(images[0], 3 * t, axis=1) for t in range(9)])
     write_video(tmp_path / "clip.mp4", images, fps=10)
     options = {"image_size": 32, "width": 4, "data.train.root": str(tmp_path / "clip.mp4")}
     cfg = load_config("autolink_video", options)
     rows = {row["protocol"]: row for row in score_without_labels(build_model(cfg), cfg)}
-    assert set(rows) == {"equivariance", "health", "jitter"}
+    assert set(rows) == {"equivariance", "health", *(["jitter"] if is_video else [])}
     assert all(row["of"]["data"]["split"] == "data.train" for row in rows.values())
 
 

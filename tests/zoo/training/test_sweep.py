@@ -72,6 +72,29 @@ def test_choice_by_hand():
     assert found["spearman"] == pytest.approx(-0.8)
     assert (found["chosen"], found["best"], found["mean"]) == (5, 9, 6.75)
     assert label_free_agreement(runs([1, 2, 3], [5, 7, 6])) == []  # too few
+    (found,) = label_free_agreement(runs([1, 2, 3, 4], [5, 6, 7, 9]))
+    assert found["p"] == pytest.approx(1 / 12)  # 2 of the 24 orders are perfect
+
+
+def test_the_terminal_has_the_strongest_baseline_and_the_warnings(monkeypatch, capsys):
+    results = runs([1, 2, 3], [7, 5, 6])
+    for result, group, start, digest in zip(results, "abc", (0.9, 0.8, 2.0), "xxy"):
+        result["group"] = group
+        result["scores"][0] |= {"warnings": ["a leak"], "of": {"digest": digest}}
+        result["scores"][0]["baselines"] |= {"start": start, "tracking": None}
+    results[1]["scores"][0]["warnings"].append("few labels")
+    monkeypatch.setattr(sweep, "compare", lambda *_, **__: {"runs": results, "without_labels": []})
+    assert main(["compare", "a", "b", "c"]) == 0
+    assert (
+        "strongest baseline for error of a, b: 0.8 (start)\n"
+        "strongest baseline for error of c: 1 (predict mean)\n"
+        "note: a leak\nnote: b: few labels\n"
+    ) in capsys.readouterr().out
+
+
+def test_a_folder_as_data_is_told_which_setting_takes_it(tmp_path):
+    with pytest.raises(ConfigError, match=r"is a folder\. Give the folder as data\.train\.root"):
+        sweep.compare(["imm_photos"], tmp_path / "out", data=str(tmp_path))
 
 
 def test_tables_put_the_best_first_and_name_what_failed():
@@ -120,10 +143,10 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     ]
     scored = sweep.score_without_labels
 
-    def stopped(pipeline, cfg, datasets):
+    def stopped(pipeline, cfg, *rest):
         if cfg["train"]["lr"] == 1e-4:
             raise Interrupted(tmp_path / "last.pth")
-        return scored(pipeline, cfg, datasets)
+        return scored(pipeline, cfg, *rest)
 
     monkeypatch.setattr(sweep, "score_without_labels", stopped)
     assert main(words) == 130

@@ -125,6 +125,8 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
     from registry.wording import format_count  # registry loads mmengine
 
     data, seed = config["training"].get("dataset"), config["training"].get("seed")
+    if data == "own":  # what the catalogue calls a user's data
+        data = "its author's own data"
     untried = "other images were not tried, unless the notes say so"
     lines = [f"Trained on {escape(data)} only; {untried}." if data else ""]
     if isinstance(count := config["training"].get("labelled_frames"), int):
