@@ -128,7 +128,7 @@ class Subjects:
         notes: sentences for the user, which begin in lower case.
         doubt: why the finder is unsure that it has the right subject; empty if it is sure.
         has_rough_masks: the masks show only what moves, with its shadow. They are drawn and
-            compared with landmarks, but nothing learns from them.
+            compared with landmarks, but no loss learns from them.
         fills_image: there are no tracks because the subject is as large as the frames.
         scene: the static background (h, w, 3) uint8 of the whole frame, at any resolution.
         locate: returns the box of the subject in another picture of the same scene, or None.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -32,6 +33,8 @@ from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
 MIN_FOREGROUND_PATCHES = 16
+MIN_MOVING_FOREGROUND = 0.5  # of an estimated foreground's patches; with fewer, it is the scenery
+MIN_ENCLOSED_MOTION = 1 / 3  # of what moves; with less, that scenery does not contain the subject
 PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals a prototype
 
 
@@ -152,15 +155,49 @@ class FeatureHead(nn.Module):
         Args:
             batches: images (B, 3, H, W), and masks (B, 1, H, W) from 0 to 1.
         """
+        if not self.fitted:
+            self._fit_foreground(*self._masked_patches(batches))
+
+    @torch.no_grad()
+    def learn_motion_masks(self, batches: Iterable[tuple[Tensor, Tensor]]) -> None:
+        """Fit the foreground to masks of what moves, if the images alone would give a wrong one.
+
+        What differs from the borders may be the floor of an arena. Otherwise that estimate is kept,
+        because such masks include shadows and reflections.
+
+        Args:
+            batches: as for :meth:`learn_masks`, of a subject that moves as a whole.
+        """
         if self.fitted:
             return
+        patches, shares = self._masked_patches(batches)
+        with suppress(ValueError):  # if nothing differs from the borders, the masks decide
+            weight, bias = self._estimate_foreground(patches)
+            is_foreground = patches @ weight + bias > 0
+            if (shares[is_foreground] > 0).float().mean() >= MIN_MOVING_FOREGROUND:
+                return
+            if shares[is_foreground].sum() >= MIN_ENCLOSED_MOTION * shares.sum():
+                shares = shares * is_foreground  # leaves out a reflection in the arena's wall
+        self._fit_foreground(patches, shares)
+
+    def _masked_patches(self, batches: Iterable[tuple[Tensor, Tensor]]) -> tuple[Tensor, Tensor]:
+        """Return the features (N, h, w, C), and the masked share of each patch (N, h, w)."""
         features, shares = [], []
         for images, masks in batches:
             patches = self._patches(images)
-            features.append(patches.flatten(0, 2))
-            shares.append(resize(masks, patches.shape[1:3]).flatten())
-        patches = torch.cat(features)
-        weight, bias = mask_classifier(patches, torch.cat(shares).to(patches))
+            features.append(patches)
+            shares.append(resize(masks, patches.shape[1:3])[:, 0].to(patches))
+        return torch.cat(features), torch.cat(shares)
+
+    def _estimate_foreground(self, patches: Tensor) -> tuple[Tensor, Tensor]:
+        """Return a classifier's weight (C,) and bias for what differs from the images' borders."""
+        weight, bias = principal_components(patches.flatten(0, 2), len(self.bias) - 1)
+        direction, offset = foreground_classifier(F.linear(patches, weight, bias))
+        return direction @ weight, direction @ bias + offset
+
+    def _fit_foreground(self, patches: Tensor, shares: Tensor) -> None:
+        patches = patches.flatten(0, 2)
+        weight, bias = mask_classifier(patches, shares.flatten())
         is_foreground = patches @ weight + bias > 0
         if MIN_FOREGROUND_PATCHES <= is_foreground.sum() < len(is_foreground):
             self.weight[-1], self.bias[-1] = weight, bias
@@ -190,9 +227,7 @@ class FeatureHead(nn.Module):
         patches = torch.cat([self._patches(images) for images in batches])
         count = len(self.bias) - 1
         if not self._knows_foreground:
-            weight, bias = principal_components(patches.flatten(0, 2), count)
-            direction, offset = foreground_classifier(F.linear(patches, weight, bias))
-            self.weight[-1], self.bias[-1] = direction @ weight, direction @ bias + offset
+            self.weight[-1], self.bias[-1] = self._estimate_foreground(patches)
         mask = patches @ self.weight[-1] + self.bias[-1] > 0
         self.weight[:-1], self.bias[:-1] = principal_components(patches[mask], count)
 

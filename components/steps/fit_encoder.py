@@ -67,7 +67,8 @@ def fit_to_images(
 ) -> None:
     """Pass images of ``data.train`` and a mean pose (K, 2) to the encoder's ``learn_images``.
 
-    Any part of it that has ``learn_masks`` is first given the masks of a prepared set.
+    Any part of it that has ``learn_masks`` is first given the masks of a prepared set. Masks of
+    what moves go to ``learn_motion_masks`` instead, and only if the crops follow the subject.
 
     Raises:
         ConfigError: they show no object.
@@ -101,14 +102,20 @@ def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torc
     if not is_frames(frames):
         return
     findings = frames.findings()
-    if not any(map(has_training_masks, findings)):
+    method = "learn_masks"
+    is_usable = list(map(has_training_masks, findings))
+    if not any(is_usable):
+        # Masks by motion lack what rests, but nothing rests on a subject that its crop follows.
+        method = "learn_motion_masks"
+        is_usable = [frames.has_moving_crop(clip) for clip in range(len(findings))]
+    if not any(is_usable):
         return
-    clips = zip(frames.clip_ranges(), findings)
-    places = [(i, has_training_masks(finding)) for (_, clip), finding in clips for i in clip]
+    clips = zip(frames.clip_ranges(), is_usable)
+    places = [(i, usable) for (_, clip), usable in clips for i in clip]
     places = [places[i] for i in training_subset(len(places), cache.train_size, NUM_FIT_IMAGES)]
     chosen = [index for index, _ in places]
     num_masks = sum(usable and frames.subject_mask(i) is not None for i, usable in places)
     if num_masks >= MIN_MASKED_SHARE * len(chosen):
         for part in encoder.modules():
-            if learn_masks := find_method(part, "learn_masks", 1):
+            if learn_masks := find_method(part, method, 1):
                 learn_masks(iter_masked_images(frames, chosen, device))

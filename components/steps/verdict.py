@@ -24,6 +24,7 @@ MASK_TOLERANCE = 0.03  # of the image's side, by which a landmark may lie beside
 COVER_RADIUS = 0.25  # of the root of the subject's area
 MIN_ON_SUBJECT = 0.7
 MIN_ON_MOVING = 0.25  # a part that rests is missing from masks by motion
+MIN_ON_FOLLOWED = 0.4  # the same masks, of a subject that moves as a whole
 MIN_SEPARATION = 0.04  # 2 % of the image; two landmarks that stay closer are one
 MIN_DISTINCT_SHARE = 0.5
 
@@ -57,7 +58,7 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[st
     else:
         what = "what moves" if is_rough else "the subject"
         findings.insert(0, f"{shares[0]:.0%} lie on {what}, and they cover {shares[1]:.0%} of it")
-        if shares[0] < (MIN_ON_MOVING if is_rough else MIN_ON_SUBJECT):
+        if shares[0] < _required_share(frames):
             warnings.append(
                 f"warning: many landmarks do not lie on {what}. Look at the outlines in the set's "
                 "folder `sheets`. Of the configs, discovery_frames keeps to the subject best."
@@ -117,6 +118,14 @@ def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | Non
         pairs = zip(landmarks, masks[:, 0].cpu().numpy() >= 0.5)
         shares += [compare_with_mask(xy, mask) for xy, mask in pairs if mask.any()]
     return tuple(np.mean(shares, axis=0).tolist()) if shares else None
+
+
+def _required_share(frames: Any) -> float:
+    """Return the share of the landmarks that should lie on a dataset's masks."""
+    if not _has_rough_masks(frames):
+        return MIN_ON_SUBJECT
+    is_followed = all(map(frames.has_moving_crop, range(len(frames.clip_ranges()))))
+    return MIN_ON_FOLLOWED if is_followed else MIN_ON_MOVING
 
 
 def _has_rough_masks(frames: Any) -> bool:

@@ -139,6 +139,40 @@ def test_the_masks_decide_which_of_two_objects_is_the_foreground(colour, registe
         assert (foreground[is_shown].mean() > 0.5) == (shown == colour)
 
 
+@pytest.mark.parametrize("has_floor", [True, False])
+def test_motion_corrects_a_foreground_only_if_that_is_the_floor(has_floor):
+    features = 0.01 * torch.randn(4, 4, 16, 16, generator=torch.Generator().manual_seed(0))
+    floor, animal, shadow = torch.zeros(3, 16, 16, dtype=torch.bool)
+    floor[3:14, 2:14], animal[6:10, 5:10], shadow[1:3, 5:10] = True, True, True
+    features[:, 0] += 3 * (floor if has_floor else animal)
+    features[:, 1] += animal
+    features[:, 2] += 0.5 * shadow
+    backbone = torch.nn.Identity()
+    backbone.out_channels = 4
+    head, unaided = (FeatureHead(encoder=backbone, num_landmarks=2, features=4) for _ in range(2))
+    head.learn_motion_masks([(features, (animal | shadow).float().expand(4, 1, 16, 16))])
+    head.learn_images([features])
+    unaided.learn_images([features])
+    assert torch.equal(unaided(features).foreground[0, 0] > 0.5, floor if has_floor else animal)
+    assert torch.equal(head(features).foreground[0, 0] > 0.5, animal)
+    assert torch.equal(head.weight, unaided.weight) != has_floor
+
+
+@pytest.mark.parametrize("step", [1, 7])
+def test_masks_by_motion_reach_a_head_only_if_the_crop_follows_the_subject(step, tmp_path):
+    images = np.full((18, 96, 200, 3), 200, np.uint8)
+    for t, image in enumerate(images):
+        cv2.circle(image, (30 + step * t, 48), 12, RED, -1)
+    clip = write_frames(tmp_path / "clip", images)
+    out = prepare(clip, "--finder", "motion", "--set", "crop_scale=3")
+    head = FeatureHead(encoder=Hues(), num_landmarks=2, features=3)
+    batches = []
+    head.learn_motion_masks = lambda given: batches.extend(given)
+    frames = Frames(root=str(out), image_size=24, pair="same")
+    fit_to_images(head, frames, RunCache(tmp_path, "", 0, print))
+    assert sum(len(masks) for _, masks in batches) == (18 if step == 7 else 0)
+
+
 @pytest.mark.slow
 def test_a_package_names_the_plugin_of_its_finder_but_no_local_path(monkeypatch, tmp_path):
     monkeypatch.setattr("zoo.models.metadata.find_plugin", lambda name: ("acme", "1.2"))
