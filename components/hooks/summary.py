@@ -208,7 +208,10 @@ def describe_skipped_scores(job: Any) -> list[str]:
     notes = job.left_out or (
         [] if job.scored else ["no scores: the config has no evaluate section"]
     )
-    return [f"left out: {note}" for note in notes]
+    lines = [f"left out: {note}" for note in notes]
+    if job.left_out and job.datasets.absence("test"):
+        lines[0] += "; training does not need it"
+    return lines
 
 
 def describe_lr_schedule(settings: Any) -> str:

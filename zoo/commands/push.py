@@ -38,7 +38,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--pr", action="store_true", dest="create_pr", help="open a pull request instead"
     )
     parser.add_argument("--message", help="summary line of the commit")
-    parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
+    parser.add_argument(
+        "--dry-run", action="store_true", help="ask the Hub what would be sent, but send nothing"
+    )
 
 
 def run(

@@ -95,8 +95,9 @@ def find_suspects(
         exchanged = np.nan_to_num(np.maximum(distances[f, j], distances[f, :, j]), nan=np.inf)
         other = int(exchanged.argmin())
         is_exchanged = MIN_EXCHANGE_RATIO * exchanged[other] < errors[f, [j, other]].min()
+        is_exchanged &= (f, other) not in explained  # a keypoint has one partner at most
         if is_exchanged:
-            explained.add((f, other))
+            explained |= {(f, j), (f, other)}
         affine = fit_affine((0, 0), crop=store.window(*frames[f]))
         points = to_pixels(np.stack((labels[f, j], predicted[f, j])), affine)
         x, y, predicted_x, predicted_y = (round(value, 2) for value in points.ravel().tolist())

@@ -117,3 +117,11 @@ def test_a_model_that_often_errs_contradicts_only_where_it_is_sure(sets):
     confidence[wrong] = [0.9, *[0.2] * 7]
     assert len(find_suspects(sets[1], frames, labels, predicted, confidence)) == 1
     assert len(find_suspects(sets[1], frames, labels, predicted)) == 8
+
+
+def test_a_keypoint_is_exchanged_with_one_other_at_most(sets):
+    labels = np.tile([[0.0, 0.0], [0.5, 0.02], [0.5, -0.02], [-0.5, 0.0]], (8, 1, 1))
+    predicted = labels + 0.01
+    predicted[3] *= -1  # both ears are now at the tail
+    suspects = find_suspects(sets[1], [(0, t) for t in range(8)], labels, predicted)
+    assert sorted(bool(suspect.exchanged_with) for suspect in suspects) == [False, True]
