@@ -209,8 +209,8 @@ def describe_skipped_scores(job: Any) -> list[str]:
         [] if job.scored else ["no scores: the config has no evaluate section"]
     )
     lines = [f"left out: {note}" for note in notes]
-    if job.left_out and job.datasets.absence("test"):
-        lines[0] += "; training does not need it"
+    if job.left_out and notes[0].startswith("no scores:"):
+        lines[0] += "; training needs none"
     return lines
 
 

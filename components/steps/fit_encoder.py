@@ -116,6 +116,8 @@ def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torc
     chosen = [index for index, _ in places]
     num_masks = sum(usable and frames.subject_mask(i) is not None for i, usable in places)
     if num_masks >= MIN_MASKED_SHARE * len(chosen):
+        if method == "learn_motion_masks":
+            chosen = [index for index, usable in places if usable]
         for part in encoder.modules():
             if learn_masks := find_method(part, method, 1):
                 learn_masks(iter_masked_images(frames, chosen, device))

@@ -59,8 +59,8 @@ def locate_data(data: str | Path) -> Path:
             raise
     raise ConfigError(
         f"--data takes a config, but '{data}' is a folder. Give the folder as data.train.root to "
-        "learn from it, or as data.fit.root and data.test.root to score on it. These settings "
-        "follow --cfg-options, or --grid in `compare`."
+        "learn from it, or as data.fit.root and data.test.root to score on its labels. These "
+        "settings follow --cfg-options, or --grid in `compare`."
     )
 
 

@@ -84,11 +84,14 @@ def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[
         if name in SCORED_SPLITS and _differs(own, record):
             example = ""
             if record.get("fit") and own.get("fit") != record["fit"]:
-                example = f", as with data.{name}.fit={record['fit']} for a folder"
+                example = (
+                    f" Set data.{name}.fit={record['fit']} for a folder, or prepare a set again "
+                    f"with --fit {record['fit']}."
+                )
             lines.append(
                 f"warning: the frames of data.{name} are {summarize(own)}, but the training frames "
                 f"are {summarize(record)}. Predictions follow the training frames, so the scores "
-                f"may not hold for them. Make the frames of both datasets alike{example}."
+                f"may not hold for them. Make the frames of both datasets alike.{example}"
             )
     return lines
 

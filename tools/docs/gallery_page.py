@@ -96,6 +96,8 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
         "Its source and licence": entry.data_licence,
         "Licence of the weights": entry.license,
     }
+    if entry.dataset == "none":
+        facts["Training data"] = facts.pop("Its source and licence")
     yield f"### {entry.name}"
     yield wrap(markdown(entry.summary))
     if successor := entry.superseded_by:

@@ -48,8 +48,7 @@ def score_without_labels(
 
     Returns:
         Rows like those of a metrics.json, one for each of `METRICS` that the pipeline and the data
-        support; photographs have no jitter. Empty if the pipeline finds no landmarks, or there are
-        no images.
+        support. Empty if the pipeline finds no landmarks, or there are no images.
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
     metrics = {
@@ -67,8 +66,6 @@ def score_without_labels(
         "labelled_only"
     ):  # labelled frames are rarely consecutive
         dataset = build({**dataset_cfg, "labelled_only": False}, "data.train", "datasets")
-    if _shows_photographs(dataset):  # it would reward landmarks that ignore the image
-        metrics.pop("jitter", None)
     eval_datasets.replace("test", _FrameGroups(dataset))
     eval_cfg = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device
@@ -99,6 +96,11 @@ def score_without_labels(
             row |= {"baseline_notes": baselines.unscored} if baselines.unscored else {}
         except ValueError:  # no clips, or no pairs
             continue
+        if name == "jitter" and _shows_photographs(dataset):
+            row["warnings"] = [
+                "consecutive images look unrelated, so disregard jitter: on photographs, it "
+                "rewards landmarks that ignore the image"
+            ]
         data = {"type": dataset_cfg["type"], "split": f"data.{split}"}
         row |= {"higher_is_better": False, "of": {"metric": METRICS[name], "data": data}}
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": "last"})
@@ -123,8 +125,6 @@ def _choose_split(datasets: LazyDatasets) -> str | None:
 
 def _shows_photographs(dataset: Any) -> bool:
     """Return whether consecutive items are unrelated images, rather than frames of a video."""
-    if len(dataset) < GROUP_SIZE:
-        return False
     indices = evenly_spaced(len(dataset) - 1, NUM_COMPARED_PAIRS)
     images = np.array([sample_fixed(dataset, i)["target"] for i in indices], np.float32)
     following = np.array([sample_fixed(dataset, i + 1)["target"] for i in indices], np.float32)

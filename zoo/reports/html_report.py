@@ -143,6 +143,8 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
     """Describe the model and its training data, from a run's config or a package's ``training``."""
     if "train" not in cfg:
         data, steps = cfg.get("dataset") or "unknown data", cfg.get("steps")
+        if data == "own":  # what the catalogue calls a user's data
+            data = "its author's own data"
         return f"Trained on {data}" + (
             f" for {format_count(steps, 'iteration')}." if steps else "."
         )

@@ -172,7 +172,8 @@ def collect_notes(results: Sequence[Result]) -> list[str]:
     finished = [result for result in results if "failed" not in result]
     groups: dict[str, set[str]] = {}
     for result in finished:
-        warnings = (text for row in result["scores"] for text in row.get("warnings", ()))
+        rows = [*result["scores"], *result["label_free"]]
+        warnings = (text for row in rows for text in row.get("warnings", ()))
         for note in (*result.get("left_out", ()), *warnings):
             groups.setdefault(note, set()).add(result["group"])
     all_groups = {result["group"] for result in finished}
@@ -196,7 +197,8 @@ def describe_best_baselines(results: Sequence[Result]) -> list[str]:
         choose = max if first["higher_is_better"] else min
         baselines: dict[str, float] = {}
         for _, row in rows:
-            for name, value in row["baselines"].items():
+            with_ridge = {k: v for k, v in row["extra"].items() if k.endswith(f" {RIDGE_KEY}")}
+            for name, value in (row["baselines"] | with_ridge).items():
                 if value is not None:
                     baselines[name] = choose(value, baselines.get(name, value))
         groups = ", ".join(dict.fromkeys(group for group, _ in rows))

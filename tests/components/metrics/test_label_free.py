@@ -189,7 +189,8 @@ def test_single_images_are_scored_by_what_needs_no_pairs(tmp_path, is_video):
     options = {"image_size": 32, "width": 4, "data.train.root": str(tmp_path / "clip.mp4")}
     cfg = load_config("autolink_video", options)
     rows = {row["protocol"]: row for row in score_without_labels(build_model(cfg), cfg)}
-    assert set(rows) == {"equivariance", "health", *(["jitter"] if is_video else [])}
+    assert set(rows) == {"equivariance", "health", "jitter"}
+    assert ("warnings" in rows["jitter"]) != is_video
     assert all(row["of"]["data"]["split"] == "data.train" for row in rows.values())
 
 

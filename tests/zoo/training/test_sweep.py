@@ -83,11 +83,12 @@ def test_the_terminal_has_the_strongest_baseline_and_the_warnings(monkeypatch, c
         result["scores"][0] |= {"warnings": ["a leak"], "of": {"digest": digest}}
         result["scores"][0]["baselines"] |= {"start": start, "tracking": None}
     results[1]["scores"][0]["warnings"].append("few labels")
+    results[2]["scores"][0]["extra"] = {"with ridge": 0.1, "start with ridge": 0.5}
     monkeypatch.setattr(sweep, "compare", lambda *_, **__: {"runs": results, "without_labels": []})
     assert main(["compare", "a", "b", "c"]) == 0
     assert (
         "strongest baseline for error of a, b: 0.8 (start)\n"
-        "strongest baseline for error of c: 1 (predict mean)\n"
+        "strongest baseline for error of c: 0.5 (start with ridge)\n"
         "note: a leak\nnote: b: few labels\n"
     ) in capsys.readouterr().out
 
