@@ -269,7 +269,7 @@ def test_a_terminal_shows_one_bar_and_the_part_starts_from_its_origin(run):
     assert "predict mean" in shown
     log = (other / "log.txt").read_text()
     assert re.search(r"\[2/2\] .* points ", log)  # whole lines there
-    assert "\x1b[Kreading the data ...\r\x1b[Kbuilding the model ...\r" in shown  # then replaced
+    assert "\x1b[Kreading the data ...\r\x1b[Ktrying the model ...\r" in shown  # then replaced
     assert "\x1b" not in log
 
     # a rate of 0 leaves the weights that the run started from
