@@ -12,12 +12,12 @@ from torch import Tensor, nn
 from components._compat.rendering import drawing_method
 from components.layers.condition import find_condition
 from components.ops.backend.tracing import is_exporting
-from components.steps.connect_critics import connect_critics
-from components.steps.connections import FEATURES, connect_detector, connect_rasterizer
-from components.steps.fit_encoder import fit_to_images, fit_to_prior, is_head
-from components.steps.gan_single_backward import critic_scores, frozen_call
-from components.steps.rendering import RenderingMixin, as_renders
-from components.steps.select_limbs import select_limbs
+from components.rendering.animation import RenderingMixin, as_renders
+from components.rendering.select_limbs import select_limbs
+from components.training.fit_encoder import fit_to_images, fit_to_prior, is_head
+from components.training.gan_single_backward import critic_scores, frozen_call
+from components.wiring.connect_critics import connect_critics
+from components.wiring.connections import FEATURES, connect_detector, connect_rasterizer
 from registry._compat.members import accepts, find_method
 from registry.build import get_slots
 from registry.composition.published import lacks_training_parts

@@ -131,8 +131,8 @@ class Backgrounds:
     def prepare(self, cache: RunCache) -> None:
         """Estimate the backgrounds before the first step, or read those that the run has stored."""
         # lazy: these import torch
+        from components.data.clean_backgrounds import estimate_backgrounds
         from components.data.landmark_cache import load_states, save_states
-        from components.steps.clean_backgrounds import estimate_backgrounds
 
         if len(self._masked_clips) == len(self.clips):
             self._show(cache)

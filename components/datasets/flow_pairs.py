@@ -147,7 +147,7 @@ class FlowPairs:
         elif self._flow == "dis":
             flow = self._estimate(target, source)
         elif callable(self._flow):
-            from components.steps.array_flow import estimate_flow  # lazy: this imports torch
+            from components.data.motion.array_flow import estimate_flow  # lazy: this imports torch
 
             flow = downsample_flow(estimate_flow(self._flow, target, source), self.stride)
         else:

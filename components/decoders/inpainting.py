@@ -12,7 +12,7 @@ from components.layers.conv import Conv2d
 from components.layers.networks.avgpool_hourglass import Down, Residual, Up, make_norm
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
-from components.steps.relative_motion import resize_visibility
+from components.rendering.relative_motion import resize_visibility
 from registry.contract import Motion
 from registry.ports import Port, Ports
 from registry.roles import DECODERS

@@ -14,14 +14,14 @@ from components.data.generated.face_drawing import draw_face
 from components.ops.grid import axis, plane
 from components.ops.image import windows
 from components.ops.warp import warp
-from components.steps.portrait.face_finding import (
+from components.rendering.portrait.face_finding import (
     VIEW_SIZE,
     drawn_points,
     encode,
     face_weights,
     face_window,
 )
-from components.steps.portrait.feature_matching import STIFFNESS, fit_map, search
+from components.rendering.portrait.feature_matching import STIFFNESS, fit_map, search
 from registry.contract import Landmarks
 from registry.protocols import Encoder
 from registry.roles import DETECTORS

@@ -11,13 +11,13 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
-from components.steps.clip_checks import check_clips
-from components.steps.data_summary import describe_left_out, describe_split
-from components.steps.moving_camera import describe_subtraction
-from components.steps.prior_checks import check_prior
-from components.steps.rendering import as_renders
-from components.steps.schedule_notes import describe_early_end, describe_scheduler_end
-from components.steps.verdict import judge_landmarks
+from components.diagnostics.clip_checks import check_clips
+from components.diagnostics.data_summary import describe_left_out, describe_split
+from components.diagnostics.moving_camera import describe_subtraction
+from components.diagnostics.prior_checks import check_prior
+from components.diagnostics.schedule_notes import describe_early_end, describe_scheduler_end
+from components.diagnostics.verdict import judge_landmarks
+from components.rendering.animation import as_renders
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
@@ -30,8 +30,8 @@ from registry.roles import HOOKS
 from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
-from registry.training.lr_schedule import lr_factor
-from registry.training.optimizer import get_optimizer_config
+from registry.training.optim.lr_schedule import lr_factor
+from registry.training.optim.optimizer import get_optimizer_config
 from registry.wording import format_count
 
 SPLITS = ("train", "prior", "fit", "val", "test")

@@ -46,7 +46,8 @@ class _InstanceNormFunction(torch.autograd.Function):
         centred = x_float - mean
         norm = torch.linalg.vector_norm(centred, dim=(2, 3), keepdim=True)
         scale = (norm.square() / x.shape[2:].numel() + eps).rsqrt()
-        # lets registry/training/rematerialize.py recompute the result; the parameters are cloned
+        # lets registry/training/memory/rematerialize.py recompute the result; the parameters are
+        # cloned
         # because train.fsdp frees them
         affine_params = [parameter.clone()[:, None, None] for parameter in affine]
         ctx.recompute = lambda x, mean, scale, *_: _scale_and_shift_(

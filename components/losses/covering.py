@@ -8,7 +8,7 @@ from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.isotropic import aspect_ratio, to_isotropic
-from components.steps.foreground import find_foreground
+from components.training.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

@@ -8,7 +8,7 @@ from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32, plane
 from components.ops.regions import weighted_median
-from components.steps.decode_features import SOURCE_FEATURES
+from components.training.decode_features import SOURCE_FEATURES
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

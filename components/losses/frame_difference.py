@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.steps.foreground import keep_on_subject
+from components.training.foreground import keep_on_subject
 from registry.contract import Batch, Outputs, need
 from registry.ports import Port
 from registry.roles import LOSSES

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.steps.foreground import find_foreground
+from components.training.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

@@ -9,7 +9,7 @@ from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
 from components.ops.image.foreground_mask import dilate
-from components.steps.foreground import find_foreground
+from components.training.foreground import find_foreground
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

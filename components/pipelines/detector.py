@@ -10,7 +10,7 @@ from torch import Tensor
 
 from components._compat.on_backbone import on_backbone
 from components.base_pipeline import BasePipeline, read_landmarks
-from components.steps.connections import connect_detector
+from components.wiring.connections import connect_detector
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import evenly_spaced
 from registry.protocols import Bottleneck, Encoder

@@ -12,7 +12,7 @@ from torch import Tensor
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.data.landmark_cache import fingerprint
 from components.data.pseudo_labels import PseudoLabelled, shrink
-from components.steps.connections import connect_detector
+from components.wiring.connections import connect_detector
 from registry.contract import Batch, Landmarks, Outputs, need, nested
 from registry.data.loader import RunCache, evenly_spaced, prior_subset
 from registry.errors import ConfigError

@@ -10,16 +10,16 @@ from torch import Tensor
 from components._compat.on_backbone import on_backbone
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.ops.image.rescale import resize
-from components.steps.connections import (
+from components.rendering.select_limbs import select_limbs
+from components.training.decode_features import SOURCE_FEATURES, decode_features, without_background
+from components.training.fit_encoder import fit_to_images, fit_to_prior
+from components.wiring.connections import (
     FEATURES,
     connect_critic,
     connect_detector,
     connect_feature_decoder,
     connect_rasterizer,
 )
-from components.steps.decode_features import SOURCE_FEATURES, decode_features, without_background
-from components.steps.fit_encoder import fit_to_images, fit_to_prior
-from components.steps.select_limbs import select_limbs
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import RunCache

@@ -9,7 +9,7 @@ from torch import nn
 from components.layers.pretrained.backbone import freeze_first
 from components.pipelines.detector import Detector
 from components.pipelines.frozen_features import FrozenFeatures
-from components.steps.parameter_groups import with_other_parameters
+from components.training.parameter_groups import with_other_parameters
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
 

@@ -17,9 +17,9 @@ from components.layers.condition import Choice, conditioned, wrong_condition_bas
 from components.ops.image.rescale import enlarge
 from components.ops.landmark_states import constant_velocity, from_states, to_states
 from components.ops.regions import find_silhouette
-from components.steps.context_background import context_background
-from components.steps.parameter_groups import with_other_parameters
-from components.steps.rendering import RenderingMixin, as_renders, find_poses
+from components.rendering.animation import RenderingMixin, as_renders, find_poses
+from components.rendering.context_background import context_background
+from components.training.parameter_groups import with_other_parameters
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache

@@ -13,17 +13,17 @@ from components._compat.on_backbone import on_backbone
 from components._compat.rendering import compositor_layers
 from components.base_pipeline import RenderingPipeline, read_landmarks
 from components.ops.image.rescale import resize, shrink
-from components.steps.conform import check_colour_channels, conform_drawing
-from components.steps.connections import (
+from components.rendering.relative_motion import expand_batch, feature_pairs
+from components.training.gan_single_backward import critic_scores
+from components.training.parameter_groups import with_other_parameters
+from components.wiring.conform import check_colour_channels, conform_drawing
+from components.wiring.connections import (
     connect_compositor,
     connect_critic,
     connect_decoder,
     connect_detector,
     connect_rasterizer,
 )
-from components.steps.gan_single_backward import critic_scores
-from components.steps.parameter_groups import with_other_parameters
-from components.steps.relative_motion import expand_batch, feature_pairs
 from registry.composition.wiring import Wiring
 from registry.contract import (
     Batch,

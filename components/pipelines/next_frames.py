@@ -10,7 +10,7 @@ from torch import Tensor
 from components.base_pipeline import BasePipeline
 from components.layers.condition import Choice, conditioned, find_condition
 from components.ops.latent_noise import fixed_noise
-from components.steps.gan_single_backward import critic_scores
+from components.training.gan_single_backward import critic_scores
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Critic, FramePredictor
 from registry.roles import PIPELINES

@@ -13,12 +13,12 @@ from torch import Tensor
 from components.base_pipeline import BasePipeline
 from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
-from components.steps.portrait.expression import ExpressionTransfer
-from components.steps.portrait.face_finding import Face, FaceSearch, drawn_points, face_window
-from components.steps.portrait.face_tracking import FaceTracker
-from components.steps.portrait.head_warping import HeadWarper
-from components.steps.portrait.poses import ClipDriver, bend
-from components.steps.rendering import RenderingMixin
+from components.rendering.animation import RenderingMixin
+from components.rendering.portrait.expression import ExpressionTransfer
+from components.rendering.portrait.face_finding import Face, FaceSearch, drawn_points, face_window
+from components.rendering.portrait.face_tracking import FaceTracker
+from components.rendering.portrait.head_warping import HeadWarper
+from components.rendering.portrait.poses import ClipDriver, bend
 from registry._compat.pickles import fills_old_pickles
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator

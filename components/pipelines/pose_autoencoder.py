@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import nn
 
-from components.steps.parameter_groups import with_other_parameters
-from components.steps.select_limbs import select_limbs
+from components.rendering.select_limbs import select_limbs
+from components.training.parameter_groups import with_other_parameters
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Bottleneck, Rasterizer
 from registry.roles import PIPELINES

@@ -22,13 +22,17 @@ from components.ops.backend.transfer import upload
 from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
 from components.ops.image.rescale import enlarge, shrink
-from components.steps.conform import (
+from components.rendering.animation import landmark_driver
+from components.rendering.relative_motion import expand_batch, has_symmetric_pairs, swap_halves
+from components.training.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
+from components.training.gan_single_backward import critic_scores, frozen_call
+from components.wiring.conform import (
     check_colour_channels,
     conform_appearance,
     conform_drawing,
     reads_source_pose,
 )
-from components.steps.connections import (
+from components.wiring.connections import (
     FEATURES,
     check_draws_pose_image,
     check_reads_pose_image,
@@ -39,10 +43,6 @@ from components.steps.connections import (
     connect_feature_decoder,
     connect_rasterizer,
 )
-from components.steps.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
-from components.steps.gan_single_backward import critic_scores, frozen_call
-from components.steps.relative_motion import expand_batch, has_symmetric_pairs, swap_halves
-from components.steps.rendering import landmark_driver
 from registry._compat.pickles import fills_old_pickles
 from registry.composition.wiring import Wiring
 from registry.contract import (

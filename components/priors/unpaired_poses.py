@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.image_pool import ImagePool
-from components.steps.gan_single_backward import critic_scores
+from components.training.gan_single_backward import critic_scores
 from registry.contract import CriticScores
 from registry.image_size import ImageSize, as_pair
 from registry.protocols import Critic

@@ -15,7 +15,7 @@ from components.ops.per_item_random import ItemRandom
 from components.ops.pixel_coordinates import from_pixel
 from components.ops.regions import Cutout, silhouette_coordinates
 from components.ops.warp import warp
-from components.steps.foreground import prefer_finder
+from components.training.foreground import prefer_finder
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 

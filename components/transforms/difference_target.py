@@ -10,7 +10,7 @@ from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
 from components.ops.image.quality import gaussian_blur, ssim_terms
-from components.steps.foreground import keep_on_subject
+from components.training.foreground import keep_on_subject
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 
 from components.ops.pixel_coordinates import to_pixel
-from components.steps.rendering import as_renders, start_animation
+from components.rendering.animation import as_renders, start_animation
 from components.visualization.images import add_border, enlarge, pixel_aspect
 from components.visualization.landmarks import make_palette, overlay
 from registry.config.sections import parse_section

@@ -53,7 +53,7 @@ MOVED_MODULES = {
     "components.io.scored": "components.metrics._base",
     "components.io.states": "components.data.landmark_sequences",
     "components.io.video": "components.data.media.video",
-    "components.layers.adversarial": "components.steps.gan_single_backward",
+    "components.layers.adversarial": "components.training.gan_single_backward",
     "components.layers.alexnet": "components.layers.pretrained.lpips_alexnet",
     "components.layers.avgpool_hourglass": "components.layers.networks.avgpool_hourglass",
     "components.layers.history": "components.layers.image_pool",
@@ -65,7 +65,7 @@ MOVED_MODULES = {
     "components.layers.skip_hourglass": "components.layers.networks.skip_hourglass",
     "components.layers.spectral": "components.layers.spectral_norm",
     "components.layers.tensorflow": "components.layers.tensorflow_parity",
-    "components.layers.transfer": "components.steps.relative_motion",
+    "components.layers.transfer": "components.rendering.relative_motion",
     "components.layers.unet": "components.layers.networks.additive_unet",
     "components.layers.vector": "components.layers.networks.vector_autoencoder",
     "components.layers.vgg": "components.layers.pretrained.vgg",
@@ -89,16 +89,13 @@ MOVED_MODULES = {
     "components.ops.tracing": "components.ops.backend.tracing",
     "components.ops.winograd": "components.ops.backend.winograd",
     "components.pipelines.centernet": "components.detectors.centernet",
-    "components.steps.adversarial": "components.steps.gan_single_backward",
-    "components.steps.expression": "components.steps.portrait.expression",
-    "components.steps.face_finding": "components.steps.portrait.face_finding",
-    "components.steps.face_tracking": "components.steps.portrait.face_tracking",
-    "components.steps.feature_matching": "components.steps.portrait.feature_matching",
-    "components.steps.head_mask": "components.steps.portrait.head_mask",
-    "components.steps.head_warping": "components.steps.portrait.head_warping",
+    "components.steps": "components.training",
+    "components.steps.portrait": "components.rendering.portrait",
+    "components.steps.rendering": "components.rendering.animation",
+    "components.steps.adversarial": "components.training.gan_single_backward",
     "components.steps.on_backbone": "components._compat.on_backbone",
-    "components.steps.limbs": "components.steps.select_limbs",
-    "components.steps.transfer": "components.steps.relative_motion",
+    "components.steps.limbs": "components.rendering.select_limbs",
+    "components.steps.transfer": "components.rendering.relative_motion",
     "components.transforms.tps_gaussian": "components.warps.tps_gaussian",
     "components.transforms.tps_l1": "components.warps.tps_l1",
     "components.transforms.tps_solved": "components.warps.tps_solved",
@@ -114,28 +111,65 @@ MOVED_MODULES = {
     "registry.engine": "registry.training.runner",
     "registry.evaluation": "registry.evaluation.evaluator",
     "registry.examples": "registry.testing.example_inputs",
-    "registry.fsdp": "registry.training.fsdp",
+    "registry.fsdp": "registry.training.memory.fsdp",
     "registry.heap": "registry.runtime.allocator",
     "registry.job": "registry.training.job",
     "registry.kept": "registry.evaluation.prediction_cache",
     "registry.kinds": "registry.typecheck",
     "registry.launch": "registry.runtime.distributed",
     "registry.loading": "registry.data.loader",
-    "registry.muon": "registry.training.muon",
+    "registry.muon": "registry.training.optim.muon",
     "registry.origins": "registry.config.init_from",
     "registry.overlap": "registry.evaluation.leakage",
     "registry.progress": "registry.runtime.progress",
-    "registry.recomputing": "registry.training.activation_checkpoint",
+    "registry.recomputing": "registry.training.memory.activation_checkpoint",
     "registry.runner": "registry.training.runner",
     "registry.sharing": "registry.runtime.work_sharing",
     "registry.sizes": "registry.config.input_size",
-    "registry.sparing": "registry.training.rematerialize",
+    "registry.sparing": "registry.training.memory.rematerialize",
     "registry.testing.examples": "registry.testing.example_inputs",
     "registry.trainee": "registry.training.step",
-    "registry.trial": "registry.training.dry_run",
+    "registry.trial": "registry.training.trial.dry_run",
     "registry.usual": "registry.data.out_of_distribution",
     "registry.weights": "registry.io.external_weights",
     "registry.wiring": "registry.field_checks",
+}
+# (old package, present package) -> the modules that moved and kept their names
+_REGROUPED = {
+    ("components.steps", "components.diagnostics"): (
+        "clip_checks data_summary moving_camera prior_checks schedule_notes still_landmarks verdict"
+    ),
+    ("components.steps", "components.wiring"): (
+        "conform connect_critics connect_encoder connections"
+    ),
+    ("components.steps", "components.rendering"): (
+        "context_background relative_motion select_limbs"
+    ),
+    ("components.steps", "components.training"): (
+        "decode_features fit_encoder foreground gan_single_backward parameter_groups"
+    ),
+    ("components.steps", "components.data.motion"): ("array_flow keypoint_propagation"),
+    ("components.steps", "components.data"): ("clean_backgrounds"),
+    ("components.steps", "components.rendering.portrait"): (
+        "expression face_finding face_tracking feature_matching head_mask head_warping"
+    ),
+    ("components.steps.portrait", "components.rendering.portrait"): (
+        "clip_survey colours poses reference_frame expression face_finding face_tracking "
+        "feature_matching head_mask head_warping"
+    ),
+    ("registry.training", "registry.training.trial"): (
+        "dry_run dry_run_errors dry_run_inference gradient_check preflight"
+    ),
+    ("registry.training", "registry.training.optim"): ("lr_schedule muon optimizer weight_average"),
+    ("registry.training", "registry.training.memory"): ("activation_checkpoint fsdp rematerialize"),
+    ("registry.training", "registry.training.engine"): (
+        "custom_hooks dashboard_backends dashboards early_stopping mmengine_classes mmengine_runner"
+    ),
+}
+MOVED_MODULES |= {
+    f"{old}.{name}": f"{new}.{name}"
+    for (old, new), names in _REGROUPED.items()
+    for name in names.split()
 }
 
 # The old names of modules that had two paths.
@@ -347,9 +381,9 @@ RENAMED = {
     "components.hooks.summary": {
         "banner": "describe_setup",
         "left_out": "describe_skipped_scores",
-        "contents": "components.steps.data_summary:describe_dataset",
-        "describe_dataset": "components.steps.data_summary:describe_dataset",
-        "RESIZE_DESCRIPTIONS": "components.steps.data_summary:RESIZE_DESCRIPTIONS",
+        "contents": "components.diagnostics.data_summary:describe_dataset",
+        "describe_dataset": "components.diagnostics.data_summary:describe_dataset",
+        "RESIZE_DESCRIPTIONS": "components.diagnostics.data_summary:RESIZE_DESCRIPTIONS",
         "rates": "describe_lr_schedule",
         "memory": "describe_peak_memory",
         "reached": "describe_pixel_error",
@@ -554,7 +588,7 @@ RENAMED = {
     "registry.fsdp": {"gathered": "gather_state_dict", "share_of": "shard_like"},
     "registry.job": {
         "difference": "registry.training.resume_checks:config_difference",
-        "lr_factor": "registry.training.lr_schedule:lr_factor",
+        "lr_factor": "registry.training.optim.lr_schedule:lr_factor",
         "save_config": "registry.training.work_dir:save_config",
         "load_pipeline": "registry.training.work_dir:load_pipeline",
         "untrained": "registry.training.stages:untrained_init_configs",
@@ -649,7 +683,7 @@ RENAMED = {
         "Stepper": "ClippingOptimWrapper",
         "make_stepper": "build_optim_wrapper",
         "take_step": "run_train_step",
-        "make_optimizer": "registry.training.optimizer:build_optimizer",
+        "make_optimizer": "registry.training.optim.optimizer:build_optimizer",
     },
     "registry.trial": {"trial": "dry_run", "part_of": "get_submodule"},
     "registry.usual": {

@@ -35,13 +35,13 @@ from registry.runtime.distributed import copy_buffers_of_first_process, log_rank
 from registry.runtime.memory_format import to_channels_last
 from registry.runtime.precision import EXACT, PRECISION_KEY, choose_precision, describe_precisions
 from registry.training import job_state
-from registry.training.dashboards import Dashboards
-from registry.training.dry_run import dry_run
-from registry.training.dry_run_errors import explain_misfits
+from registry.training.engine.dashboards import Dashboards
 from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
-from registry.training.lr_schedule import lr_factor
+from registry.training.optim.lr_schedule import lr_factor
 from registry.training.resume_checks import check_resumable
 from registry.training.step import TrainModule
+from registry.training.trial.dry_run import dry_run
+from registry.training.trial.dry_run_errors import explain_misfits
 
 
 class Job:
@@ -199,7 +199,7 @@ class Job:
 
     def shard(self) -> None:
         """Shard the parameters across the processes; build the optimizer afterwards."""
-        from registry.training import fsdp  # slow to import
+        from registry.training.memory import fsdp  # slow to import
 
         if get_rank() == 0:
             self._unsharded = copy.deepcopy(self.module.pipeline)

@@ -21,8 +21,8 @@ from registry.io.start_weights import Weights, find_changed, read_start, with_st
 from registry.runtime.distributed import log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
 from registry.runtime.threads import THREADS_KEY
-from registry.training.custom_hooks import load_hook_state, save_hook_state
-from registry.training.optimizer import get_optimizer_config, resumed_groups
+from registry.training.engine.custom_hooks import load_hook_state, save_hook_state
+from registry.training.optim.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state
 
 Job = Any  # of registry.training.job, which imports this module
@@ -106,7 +106,7 @@ def gather(job: Job, state: Any) -> Any:
     """Return a state dict with whole tensors in place of shards; all processes must call this."""
     if not job.sharded:
         return state
-    from registry.training.fsdp import gather_state_dict
+    from registry.training.memory.fsdp import gather_state_dict
 
     return gather_state_dict(state)
 
@@ -118,7 +118,7 @@ def _match_layout(job: Job, reference: Tensor, saved: Tensor) -> Tensor:
     """
     if not job.sharded:
         return torch.empty_like(reference).copy_(saved)
-    from registry.training.fsdp import shard_like
+    from registry.training.memory.fsdp import shard_like
 
     return shard_like(saved, reference)
 

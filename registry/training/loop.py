@@ -15,7 +15,7 @@ from registry.errors import RunError, as_run_error
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.distributed import get_heartbeat
 from registry.training.job import Job
-from registry.training.optimizer import build_schedulers, get_optimizer_config
+from registry.training.optim.optimizer import build_schedulers, get_optimizer_config
 from registry.training.step import defer_finite_check, run_train_step
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)

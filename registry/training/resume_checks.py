@@ -17,8 +17,8 @@ from registry.config.runner_keys import as_list, effective_train_section, runner
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from registry.training.lr_schedule import lr_factor
-from registry.training.optimizer import build_optimizer, get_optimizer_config
+from registry.training.optim.lr_schedule import lr_factor
+from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
 # Keys of the train section that must not change when a run is resumed.
 FIXED_ON_RESUME = ("batch_size", "seed", "ema", "muon")

@@ -29,18 +29,18 @@ from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
 from registry.runtime.shell import resume_command
 from registry.runtime.threads import use_stored_threads
-from registry.training.activation_checkpoint import enable_checkpointing
-from registry.training.custom_hooks import build_hooks
-from registry.training.dashboard_backends import Status
+from registry.training.engine.custom_hooks import build_hooks
+from registry.training.engine.dashboard_backends import Status
+from registry.training.engine.mmengine_runner import make_runner, restore_globals
 from registry.training.initial_weights import FindWeights
 from registry.training.job import Job
 from registry.training.loop import Interrupted
-from registry.training.mmengine_runner import make_runner, restore_globals
-from registry.training.optimizer import build_optimizer, describe_trained_losses
+from registry.training.memory.activation_checkpoint import enable_checkpointing
+from registry.training.optim.optimizer import build_optimizer, describe_trained_losses
+from registry.training.optim.weight_average import WeightAverage
 from registry.training.precompute import fill_feature_cache, prepare_training_data
-from registry.training.preflight import try_stages
 from registry.training.stages import Stage, find_init_dirs, list_stages
-from registry.training.weight_average import WeightAverage
+from registry.training.trial.preflight import try_stages
 from registry.training.work_dir import (
     default_work_dir,
     find_resume_checkpoint,

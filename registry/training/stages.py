@@ -16,7 +16,7 @@ from registry.config.sections import is_recipe
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
 from registry.runtime.distributed import log_rank_zero
-from registry.training.custom_hooks import hook_nodes
+from registry.training.engine.custom_hooks import hook_nodes
 from registry.training.resume_checks import config_difference, relevant_values
 from registry.training.work_dir import find_resume_checkpoint
 

@@ -21,7 +21,7 @@ from registry.field_checks import adds_source_landmarks
 from registry.fixed_networks import freeze_evaluating_networks, freeze_pretrained_networks
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
 from registry.training.finite_check import FiniteCheck
-from registry.training.rematerialize import Rematerializer
+from registry.training.memory.rematerialize import Rematerializer
 from registry.training.step_counter import find_step_counts
 
 

@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 import torch
 from mmengine.model import BaseModule
+from registry.training.dry_run import dry_run
 from torch import nn
 
 import registry
@@ -21,7 +22,6 @@ from registry.field_checks import check_losses
 from registry.io import checkpoint
 from registry.protocols import Bottleneck, Encoder
 from registry.testing.example_inputs import Example
-from registry.training.dry_run import dry_run
 from registry.training.runner import train
 from tests.compat import classes_of_0_6 as classes
 from tests.compat.classes_of_0_6 import NETWORK_FILE, make_network

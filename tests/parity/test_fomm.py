@@ -17,7 +17,7 @@ from components.ops.grid import plane
 from components.ops.image.antialias import antialias_downsample
 from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
-from components.steps.relative_motion import relative_motion
+from components.rendering.relative_motion import relative_motion
 from components.transforms.second_view import SecondView
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs

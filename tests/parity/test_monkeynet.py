@@ -13,8 +13,8 @@ from torch.nn import functional as F
 from components.ops.affine import inverse
 from components.ops.gaussians import circular, draw_gaussians, smaller_eigenvalue
 from components.ops.landmark_states import to_states
-from components.steps.gan_single_backward import critic_scores
-from components.steps.relative_motion import expand_batch
+from components.rendering.relative_motion import expand_batch
+from components.training.gan_single_backward import critic_scores
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
 from tests.support.official.golden_file import Golden, official_names, require_all_read

@@ -11,7 +11,7 @@ from components.losses.diversity import Diversity
 from components.motions.dense_motion import DenseMotion
 from registry import build, load_config
 from registry.contract import Batch, Landmarks, Motion, Outputs
-from registry.training.dry_run import COPY_WARNING, dry_run
+from registry.training.trial.dry_run import COPY_WARNING, dry_run
 from tests.support.readers.celeba import celeba
 
 SEEDS = torch.arange(400)

@@ -19,11 +19,11 @@ from components.ops.image import antialias
 from components.ops.image.antialias import antialias_downsample
 from components.ops.tps import Spline, control_grid, fit
 from components.ops.warp import warp
-from components.steps.relative_motion import relative_motion, resize_visibility
+from components.rendering.relative_motion import relative_motion, resize_visibility
 from registry import build
 from registry.config.sections import Train
 from registry.contract import Batch, Landmarks, Motion, Outputs
-from registry.training.optimizer import build_optimizer
+from registry.training.optim.optimizer import build_optimizer
 from registry.training.step import ClippingOptimWrapper
 from tests.support.official.factorized import outputs_of
 from tests.support.official.golden_file import Golden, official_names, require_all_read

@@ -141,8 +141,8 @@ def test_loading_a_model_does_not_depend_on_publishing():
 @pytest.mark.slow
 def test_components_of_one_role_do_not_import_another_role():
     # parts are put together by configs; what several need lies in these
-    shared = {"ops", "layers", "steps", "data", "visualization", "baselines", "_compat"}
-    shared |= {"base_pipeline"}
+    shared = {"ops", "layers", "data", "visualization", "baselines", "_compat"}
+    shared |= {"base_pipeline", "diagnostics", "rendering", "training", "wiring"}
     for file, tree in trees():
         parts = file.split("/")
         if parts[0] != "components" or len(parts) < 3:
@@ -214,7 +214,7 @@ def test_one_file_knows_the_runner_of_mmengine():
         return any(module.startswith("mmengine.runner") for module in modules)
 
     assert files_that(knows, FILES) == {
-        "registry/training/mmengine_runner.py",
+        "registry/training/engine/mmengine_runner.py",
         "registry/training/loop.py",
     }
 

@@ -26,8 +26,8 @@ from registry.build import build
 from registry.data import out_of_distribution
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.io import checkpoint
+from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
-from registry.training.mmengine_runner import wrap_distributed
 from registry.training.runner import train, train_and_evaluate
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
@@ -107,7 +107,7 @@ def waits_in_second_step(patch, folder, cfg, work_dir, device):
 
     patch.chdir(folder)
     patch.setattr(Job, "set_lr", start_step)
-    patch.setattr("registry.training.preflight.dry_run", lambda *_: [])
+    patch.setattr("registry.training.trial.preflight.dry_run", lambda *_: [])
     patch.setattr(progress, "REPORT_INTERVAL_S", math.inf)  # a slow machine would log
     with suppress(TwoStepsDone):
         train(cfg, work_dir, device=device)
@@ -150,7 +150,7 @@ def waits_under_ddp(patch, folder, cfg, work_dir, device):
         return wrapped
 
     patch.setenv("PYTORCH_DDP_USE_SIDE_STREAM", "0")  # nor are there streams
-    patch.setattr("registry.training.mmengine_runner._QuietRunner.wrap_model", wrap)
+    patch.setattr("registry.training.engine.mmengine_runner._QuietRunner.wrap_model", wrap)
     try:
         return waits_in_second_step(patch, folder, cfg, work_dir, device)
     finally:

@@ -22,7 +22,7 @@ from tests.support import processes
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.fewshot.label_table import labelled_instances
+from zoo.fewshot.labels.label_table import labelled_instances
 from zoo.results.result_files import ResultFiles
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("short_summaries")]

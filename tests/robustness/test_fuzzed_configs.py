@@ -19,7 +19,7 @@ from registry.build import build_model
 from registry.config.sections import parse_section
 from registry.contract import MissingFieldError
 from registry.data.loader import LazyDatasets
-from registry.training.dry_run import dry_run
+from registry.training.trial.dry_run import dry_run
 from tests.support.runs import CONFIG
 from tests.support.tiny.pose_autoencoder import POSE
 

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 from registry import load_config
-from registry.training.preflight import try_stages
 from registry.training.stages import Stage, list_stages
+from registry.training.trial.preflight import try_stages
 from tests.support import processes
 from tests.support.paths import ROOT
 

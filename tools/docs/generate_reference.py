@@ -51,7 +51,7 @@ API_MODULES = (
 API_OBJECTS = (
     "zoo.cli.main",
     "components.pipelines.forecast.Forecast",
-    "components.steps.connections.connect_detector",
+    "components.wiring.connections.connect_detector",
     "registry.composition.wiring.Wiring",
     "registry.training.step_counter.StepCounter",
     "zoo.fewshot.fit.FitResult",

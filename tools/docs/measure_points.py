@@ -39,10 +39,10 @@ from registry.raw import RawClip
 from registry.training.runner import train_and_evaluate
 from zoo._compat.released_self_training import train_jobs
 from zoo.benchmark.step_server import StepServer
-from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.config_options import default_options
+from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.fewshot.fit import fit
-from zoo.fewshot.label_table import from_normalized, locate_frames, write_labels
+from zoo.fewshot.labels.label_table import from_normalized, locate_frames, write_labels
+from zoo.fewshot.planning.config_options import default_options
 from zoo.fewshot.recipe import PIXEL_CONFIG
 from zoo.models.load import load
 

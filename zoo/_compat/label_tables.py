@@ -8,7 +8,7 @@ from pathlib import Path
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array
-from zoo.fewshot.label_table import FrameId, format_labels, from_normalized, locate_frames
+from zoo.fewshot.labels.label_table import FrameId, format_labels, from_normalized, locate_frames
 
 
 def labelled_points(store: FrameStore) -> dict[FrameId, Array]:

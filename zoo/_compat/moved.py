@@ -49,7 +49,7 @@ MOVED_MODULES = {
     "zoo.preprocess": "zoo.models.preprocess",
     "zoo.publication": "zoo.models.publishing.package_run",
     "zoo.refs": "zoo.catalog.model_refs",
-    "zoo.regressing": "zoo.fewshot.linear_probe",
+    "zoo.regressing": "zoo.fewshot.evaluation.linear_probe",
     "zoo.reporting": "zoo.reports.html_report",
     "zoo.results.nwb_writer": "components.data.formats.nwb",
     "zoo.results.sleap_writer": "components.data.formats.sleap",
@@ -66,6 +66,26 @@ MOVED_MODULES = {
     "zoo.timing": "zoo.benchmark.timing",
     "zoo.tracks": "components.data.formats.result_formats",
     "zoo.verifying": "zoo.models.verify",
+}
+# (old package, present package) -> the modules that moved and kept their names
+_REGROUPED = {
+    ("zoo.fewshot", "zoo.fewshot.labels"): (
+        "empty_frames label_table next_frame propagation unchecked"
+    ),
+    ("zoo.fewshot", "zoo.fewshot.planning"): (
+        "budget config_options plan schedule sizes stage_folders timing"
+    ),
+    ("zoo.fewshot", "zoo.fewshot.training"): (
+        "assembly batch_norm head_training network_training pseudo_labels stage_loop warm_start"
+    ),
+    ("zoo.fewshot", "zoo.fewshot.evaluation"): (
+        "advice batch_predict conclusion cross_validation linear_probe model_selection report"
+    ),
+}
+MOVED_MODULES |= {
+    f"{old}.{name}": f"{new}.{name}"
+    for (old, new), names in _REGROUPED.items()
+    for name in names.split()
 }
 
 _TRACK_FORMATS = {
@@ -89,11 +109,11 @@ RENAMED = {
         "moved": "zoo._compat.functions:iter_animated_frames",
     },
     "zoo.annotating": {
-        "POINTS": "zoo.fewshot.label_table:LABELS_FILE",
+        "POINTS": "zoo.fewshot.labels.label_table:LABELS_FILE",
         "SCORER": "components.data.formats.deeplabcut:ANNOTATE_SCORER",
         "Sheet": "AnnotationSession",
-        "places": "zoo.fewshot.label_table:locate_frames",
-        "guess": "zoo.fewshot.batch_predict:predict_keypoints",
+        "places": "zoo.fewshot.labels.label_table:locate_frames",
+        "guess": "zoo.fewshot.evaluation.batch_predict:predict_keypoints",
         "table_of": "zoo._compat.label_tables:table_of",
         "write_table": "zoo._compat.label_tables:write_table",
     },
@@ -278,7 +298,7 @@ RENAMED = {
         "CONFIG": "zoo.fewshot.recipe:PIXEL_CONFIG",
         "Named": "FitResult",
         "name": "fit",
-        "options_for": "zoo.fewshot.config_options:default_options",
+        "options_for": "zoo.fewshot.planning.config_options:default_options",
         "learn": "zoo._compat.released_self_training:train_jobs",
     },
     "zoo.package": {

@@ -22,16 +22,17 @@ from registry.type_aliases import Array
 from zoo._compat.fit_outputs import adopt_first_stage
 from zoo._compat.label_tables import labelled_points
 from zoo._compat.released_self_training import FIRST_STAGE_DIR, TrainingJob, train_jobs
-from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.config_options import default_options
-from zoo.fewshot.cross_validation import (
+from zoo.fewshot.detection.decision import other_labels_error
+from zoo.fewshot.evaluation.batch_predict import predict_keypoints
+from zoo.fewshot.evaluation.cross_validation import (
     NUM_FOLDS,
     HeldOutPredictions,
     assign_folds,
     mask_unlearnable,
 )
-from zoo.fewshot.detection.decision import other_labels_error
-from zoo.fewshot.label_table import (
+from zoo.fewshot.evaluation.linear_probe import LinearProbe
+from zoo.fewshot.evaluation.report import FitResult, summarize
+from zoo.fewshot.labels.label_table import (
     LABELS_FILE,
     from_normalized,
     locate_frames,
@@ -39,11 +40,10 @@ from zoo.fewshot.label_table import (
     open_labelled,
     write_labels,
 )
-from zoo.fewshot.linear_probe import LinearProbe
+from zoo.fewshot.planning.config_options import default_options
+from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import PIXEL_CONFIG
-from zoo.fewshot.report import FitResult, summarize
 from zoo.fewshot.settings import SETTINGS_FILE
-from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.load import best_device, load
 from zoo.training.process_pool import run_in_processes
 

@@ -18,20 +18,20 @@ from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
 from registry.training.runner import train_and_evaluate
 from zoo._compat.label_tables import labelled_points
-from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.label_table import (
+from zoo.fewshot.evaluation.batch_predict import predict_keypoints
+from zoo.fewshot.labels.label_table import (
     from_normalized,
     locate_frames,
     normalize,
     write_labels,
 )
-from zoo.fewshot.pseudo_labels import track_labels
-from zoo.fewshot.stage_folders import (
+from zoo.fewshot.planning.stage_folders import (
     PSEUDO_LABELS_FILE,
     TRIALS_DIR,
     train_stage_folder,
     update_checkpoint_paths,
 )
+from zoo.fewshot.training.pseudo_labels import track_labels
 from zoo.models.load import load
 
 FIRST_STAGE_DIR = Path(TRIALS_DIR, "first_all")

@@ -12,8 +12,8 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.annotate.whole_frames import iter_estimates, uses_detector
-from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.label_table import FrameId
+from zoo.fewshot.evaluation.batch_predict import predict_keypoints
+from zoo.fewshot.labels.label_table import FrameId
 from zoo.formatting import format_apart
 from zoo.inference.chain.estimates import Estimates
 from zoo.models.model import Model

@@ -23,8 +23,8 @@ from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
 from zoo.annotate.merging import merge_edit
-from zoo.fewshot.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
-from zoo.fewshot.label_table import (
+from zoo.fewshot.labels.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
+from zoo.fewshot.labels.label_table import (
     LABELS_FILE,
     MIN_LABELLED_FRAMES,
     FrameId,
@@ -35,7 +35,7 @@ from zoo.fewshot.label_table import (
     locate_frames,
     write_labels,
 )
-from zoo.fewshot.unchecked import UNCHECKED_FILE, read_unchecked, write_unchecked
+from zoo.fewshot.labels.unchecked import UNCHECKED_FILE, read_unchecked, write_unchecked
 
 PREVIEW_SIZE_PX = 512
 

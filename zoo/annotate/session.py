@@ -25,8 +25,8 @@ from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
 from zoo.annotate.serving import encode_jpeg
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
 from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
-from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.next_frame import read_next_frame
+from zoo.fewshot.evaluation.batch_predict import predict_keypoints
+from zoo.fewshot.labels.next_frame import read_next_frame
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 

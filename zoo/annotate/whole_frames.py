@@ -10,7 +10,7 @@ import numpy as np
 from components.data.media.resize import fit_affine, fit_image, to_normalized
 from components.data.store.reader import FrameStore
 from registry.type_aliases import Array
-from zoo.fewshot.label_table import FrameId
+from zoo.fewshot.labels.label_table import FrameId
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.predictor import Predictor
 from zoo.models.model import Model

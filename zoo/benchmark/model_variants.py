@@ -16,8 +16,8 @@ from components.layers.instance_norm import InstanceNorm
 from registry import build, load_config
 from registry.contract import Batch, Outputs
 from registry.runtime.precision import EXACT, convert_network, list_precisions
-from registry.training.activation_checkpoint import enable_checkpointing
-from registry.training.rematerialize import Rematerializer
+from registry.training.memory.activation_checkpoint import enable_checkpointing
+from registry.training.memory.rematerialize import Rematerializer
 from zoo.benchmark.timing import Setup, Variants
 
 NUM_ANIMATED_FRAMES = 4

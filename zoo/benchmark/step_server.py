@@ -17,8 +17,8 @@ from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
 from registry.runtime.memory_format import to_channels_last
-from registry.training.activation_checkpoint import enable_checkpointing
-from registry.training.optimizer import build_optimizer, get_optimizer_config
+from registry.training.memory.activation_checkpoint import enable_checkpointing
+from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 from registry.training.step import (
     TrainModule,
     build_optim_wrapper,

@@ -117,8 +117,8 @@ def run(
     from zoo.annotate import PAGE, AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
     from zoo.cli.web_server import create_server, run_server
-    from zoo.fewshot.empty_frames import EMPTY_FILE
-    from zoo.fewshot.label_table import check_prepared
+    from zoo.fewshot.labels.empty_frames import EMPTY_FILE
+    from zoo.fewshot.labels.label_table import check_prepared
     from zoo.models.load import best_device
 
     check_prepared(data)

@@ -42,7 +42,7 @@ from zoo.cli.output import (
 )
 
 if TYPE_CHECKING:
-    from zoo.fewshot.report import FitResult
+    from zoo.fewshot.evaluation.report import FitResult
 
 MAX_LISTED_SUSPECTS = 5
 ADDED_FIELDS = (
@@ -151,7 +151,7 @@ def run(
 
 def _describe_untested(result: FitResult, data: Sequence[str]) -> list[str]:
     from registry.runtime import shell
-    from zoo.fewshot.label_table import MIN_LABELLED_FRAMES
+    from zoo.fewshot.labels.label_table import MIN_LABELLED_FRAMES
 
     lines = [
         f"The model's error is unknown: a test needs {MIN_LABELLED_FRAMES} labelled frames, and "
@@ -234,7 +234,7 @@ def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list
 
 
 def _advise(result: FitResult, out: str) -> list[str]:
-    from zoo.fewshot.advice import CURVE_FILE
+    from zoo.fewshot.evaluation.advice import CURVE_FILE
 
     if not result.learning_curve:
         return []

@@ -19,16 +19,15 @@ from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
 from registry.runtime.progress import log_to, write_line
 from zoo._compat import released_fit
-from zoo.fewshot import settings, warm_start
-from zoo.fewshot.assembly import Assembler
-from zoo.fewshot.budget import Request, check_request, describe, open_budget
-from zoo.fewshot.conclusion import conclude, conclude_untested
-from zoo.fewshot.config_options import label_options
+from zoo.fewshot import settings
 from zoo.fewshot.detection.decision import learn_detector, other_labels_error
 from zoo.fewshot.detection.detector_training import build_detector
 from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
-from zoo.fewshot.label_table import (
+from zoo.fewshot.evaluation.conclusion import conclude, conclude_untested
+from zoo.fewshot.evaluation.linear_probe import LinearProbe, load_landmark_model
+from zoo.fewshot.evaluation.report import FitResult as FitResult
+from zoo.fewshot.labels.label_table import (
     LABELS_FILE,
     MIN_LABELLED_FRAMES,
     allows_test,
@@ -38,14 +37,16 @@ from zoo.fewshot.label_table import (
     single_poses,
     write_labels,
 )
-from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
-from zoo.fewshot.plan import Runs, make_plan
-from zoo.fewshot.propagation import open_propagated
+from zoo.fewshot.labels.propagation import open_propagated
+from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
+from zoo.fewshot.planning.config_options import label_options
+from zoo.fewshot.planning.plan import Runs, make_plan
+from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
-from zoo.fewshot.report import FitResult as FitResult
-from zoo.fewshot.stage_folders import PROPAGATED_FILE, TRIALS_DIR
-from zoo.fewshot.stage_loop import train_stages
 from zoo.fewshot.status import Status
+from zoo.fewshot.training import warm_start
+from zoo.fewshot.training.assembly import Assembler
+from zoo.fewshot.training.stage_loop import train_stages
 from zoo.models.load import load
 
 LOG_FILE = "fit.log"

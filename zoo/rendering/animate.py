@@ -19,9 +19,9 @@ from components.data.media.displayed import read_displayed
 from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
-from components.steps.portrait.poses import LIMITED, LOST
-from components.steps.relative_motion import pose_distance
-from components.steps.rendering import as_renders, start_animation
+from components.rendering.animation import as_renders, start_animation
+from components.rendering.portrait.poses import LIMITED, LOST
+from components.rendering.relative_motion import pose_distance
 from registry._compat.pickles import opens_old_pickles
 from registry.contract import Outputs
 from registry.errors import ConfigError

@@ -18,7 +18,7 @@ from components.data.media.displayed import iter_displayed
 from components.data.media.resize import fit_image, to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
 from components.data.subjects.find import MOTION_FINDER
-from components.steps.rendering import as_renders, find_poses
+from components.rendering.animation import as_renders, find_poses
 from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs

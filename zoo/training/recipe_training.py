@@ -28,9 +28,9 @@ from registry.runtime.device import select_device
 from registry.runtime.distributed import leave_together
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.initial_weights import load_initial_weights
-from registry.training.preflight import try_stages
 from registry.training.runner import train_init_stages, training_context
 from registry.training.stages import Stage, find_init_dirs, list_stages
+from registry.training.trial.preflight import try_stages
 from registry.training.work_dir import find_resume_checkpoint, load_pipeline
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.loop import Chain

@@ -22,8 +22,8 @@ from registry.config.swaps import get_notes
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
-from registry.training.dry_run import dry_run
 from registry.training.job import Job
+from registry.training.trial.dry_run import dry_run
 from zoo.errors import ZooError
 from zoo.models.installed import UNKNOWN_LICENSE
 from zoo.models.publishing.package_run import package_run

@@ -27,9 +27,9 @@ from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line, write_status
-from registry.training.dry_run import dry_run
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
+from registry.training.trial.dry_run import dry_run
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.models.runs import training_seconds
 from zoo.reports.html_pages import write_text

@@ -41,7 +41,9 @@ def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypa
     for number, image in enumerate(np.random.default_rng(0).integers(256, size=(6, 32, 32, 3))):
         write_png(clip / f"{number}.png", image.astype(np.uint8))
     counts, features = [], Pretrained._features
-    monkeypatch.setattr("registry.training.preflight.dry_run", lambda *_: counts.clear() or [])
+    monkeypatch.setattr(
+        "registry.training.trial.preflight.dry_run", lambda *_: counts.clear() or []
+    )
     monkeypatch.setattr(
         Pretrained, "_features", lambda self, x: counts.append(len(x)) or features(self, x)
     )

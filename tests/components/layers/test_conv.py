@@ -15,8 +15,8 @@ from components.ops.backend.winograd import winograd
 from registry.config.loader import load_config
 from registry.contract import map_tensors
 from registry.data.loader import to_batch
-from registry.training.activation_checkpoint import enable_checkpointing, iter_blocks
-from registry.training.rematerialize import Rematerializer
+from registry.training.memory.activation_checkpoint import enable_checkpointing, iter_blocks
+from registry.training.memory.rematerialize import Rematerializer
 from tests.support.runs import write_config
 from zoo.benchmark.step_server import StepServer
 

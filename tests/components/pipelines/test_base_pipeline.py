@@ -19,8 +19,8 @@ from registry import ConfigError, load_config
 from registry.contract import Encoding, Landmarks, Outputs, need
 from registry.protocols import Critic
 from registry.testing.example_inputs import Example
-from registry.training.dry_run import dry_run
 from registry.training.runner import train
+from registry.training.trial.dry_run import dry_run
 from tests.support.cases import for_each
 from tests.support.tiny.component_arguments import EXAMPLES
 

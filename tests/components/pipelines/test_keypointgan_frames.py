@@ -12,10 +12,10 @@ import zoo
 from components.bottlenecks.near_prior import NearPrior
 from components.critics.coordinates import Coordinates
 from components.datasets.poses import Poses
+from components.diagnostics.still_landmarks import describe_stillness, predict_some
 from components.losses.feature_reconstruction import find_unusual
 from components.losses.prior_centre import PriorCentre
 from components.rasterizers.limbs import Limbs
-from components.steps.still_landmarks import describe_stillness, predict_some
 from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.training.runner import train, train_and_evaluate

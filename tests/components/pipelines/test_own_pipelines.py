@@ -14,15 +14,15 @@ import registry
 import zoo
 from components.base_pipeline import BasePipeline, RenderingPipeline, critic_scores
 from components.pipelines.detector import Detector
-from components.steps.connections import connect_detector
+from components.wiring.connections import connect_detector
 from registry import ConfigError, load_config
 from registry.config.sections import parse_section
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import LazyDatasets, sample_fixed
 from registry.ports import Port
 from registry.protocols import Bottleneck, Critic, Encoder, Rasterizer
-from registry.training.dry_run import dry_run, has_unused_parameters
 from registry.training.runner import train
+from registry.training.trial.dry_run import dry_run, has_unused_parameters
 
 SIZE = 32
 NUM_LANDMARKS = 3

@@ -13,7 +13,7 @@ from components.data.media.video import VideoReader
 from components.motions.dis_flow import DisFlow
 from components.ops.image import windows
 from components.pipelines.portrait import Portrait
-from components.steps.portrait.face_finding import Face, drawn_points
+from components.rendering.portrait.face_finding import Face, drawn_points
 from registry import load_config
 from tests.support.pretrained import DINOV2_SMALL, hub_file_or_skip
 from tests.support.tiny.component_arguments import BACKBONE

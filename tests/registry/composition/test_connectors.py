@@ -13,7 +13,7 @@ from registry.composition.wiring import Wiring
 from registry.config.swaps import get_probe_size
 from registry.contract import Batch, map_tensors
 from registry.image_size import as_pair
-from registry.training.dry_run import dry_run
+from registry.training.trial.dry_run import dry_run
 from tests.support.cases import sweep
 
 CONFIGS = ("imm_puppets", "factorized_puppets", "keypointgan_puppets", "fomm_puppets")

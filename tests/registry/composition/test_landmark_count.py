@@ -9,8 +9,8 @@ from torch import nn
 import registry
 from registry import ConfigError, load_config
 from registry._compat.stored_sizes import with_stored_sizes
-from registry.training.dry_run import dry_run
 from registry.training.runner import train
+from registry.training.trial.dry_run import dry_run
 
 OWN = """
 num_landmarks = 5

@@ -9,12 +9,12 @@ from torch import nn
 
 import registry
 import zoo
-from components.steps.conform import conform_appearance, conform_drawing
+from components.wiring.conform import conform_appearance, conform_drawing
 from registry import ConfigError, load_config
 from registry.contract import Appearance, Encoding, Landmarks, Pose
 from registry.ports import Port, get_ports
-from registry.training.dry_run import dry_run
 from registry.training.runner import train
+from registry.training.trial.dry_run import dry_run
 from tests.support.cases import for_each, sweep
 from tests.support.paths import ROOT
 from zoo.cli.app import main

@@ -15,7 +15,7 @@ from torch import distributed as dist
 
 from registry import ConfigError
 from registry.io import checkpoint, locks
-from registry.training import mmengine_runner
+from registry.training.engine import mmengine_runner
 from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
 from tests.support.platforms import posix_only

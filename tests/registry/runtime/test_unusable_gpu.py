@@ -10,7 +10,7 @@ from registry import load_config
 from registry.errors import ConfigError, RunError
 from registry.runtime import device, distributed
 from registry.runtime.device import select_device, use_device
-from registry.training.dry_run import dry_run
+from registry.training.trial.dry_run import dry_run
 from tests.support.runs import write_config
 from zoo.cli.app import main
 

@@ -8,8 +8,8 @@ import torch
 from registry import ConfigError, load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
-from registry.training.dry_run import dry_run
 from registry.training.job import Job
+from registry.training.trial.dry_run import dry_run
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
 

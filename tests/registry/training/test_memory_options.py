@@ -5,7 +5,7 @@ from copy import deepcopy
 import torch
 from torch import nn
 
-from registry.training.activation_checkpoint import enable_checkpointing
+from registry.training.memory.activation_checkpoint import enable_checkpointing
 
 
 def test_a_checkpointed_block_runs_twice_and_keeps_gradients_and_statistics():
@@ -24,7 +24,7 @@ def test_a_checkpointed_block_runs_twice_and_keeps_gradients_and_statistics():
 
 
 def test_state_that_is_not_sharded_passes_through_unchanged():
-    from registry.training import fsdp
+    from registry.training.memory import fsdp
 
     weight = torch.arange(4.0)
     assert fsdp.shard_like(weight, torch.zeros(4)) is weight

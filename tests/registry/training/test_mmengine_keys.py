@@ -9,10 +9,10 @@ import pytest
 from mmengine.hooks import Hook
 
 import registry
-from components.steps.schedule_notes import describe_early_end, describe_scheduler_end
+from components.diagnostics.schedule_notes import describe_early_end, describe_scheduler_end
 from registry import ConfigError, load_config
 from registry.io import checkpoint
-from registry.training.custom_hooks import build_hooks
+from registry.training.engine.custom_hooks import build_hooks
 from tests.support import processes
 from tests.support.platforms import posix_only
 from tests.support.runs import environment, start_two_ranks, train_command, write_config

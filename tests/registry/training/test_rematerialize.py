@@ -15,7 +15,7 @@ from components.layers.instance_norm import InstanceNorm
 from registry import load_config
 from registry.contract import Outputs
 from registry.training.job import Job
-from registry.training.rematerialize import Rematerializer
+from registry.training.memory.rematerialize import Rematerializer
 from registry.training.step import TrainModule
 from tests.support.cases import for_each
 from tests.support.runs import write_config
@@ -105,7 +105,7 @@ def test_a_compiled_network_is_left_alone():
 def test_recomputation_stops_if_it_saves_little_memory(enough, monkeypatch):
     size = 3 * 4 * 6 * 6 * 8
     monkeypatch.setattr(
-        "registry.training.rematerialize.MIN_SAVED_BYTES", size if enough else size + 1
+        "registry.training.memory.rematerialize.MIN_SAVED_BYTES", size if enough else size + 1
     )
     rematerializer, (net, x) = Rematerializer(), network(nn.BatchNorm2d(4), nn.ReLU())
     for images in (x, x[:1]):

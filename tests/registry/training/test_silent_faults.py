@@ -15,8 +15,8 @@ from components.transforms.both_ways import BothWays
 from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.io import checkpoint
-from registry.training.dry_run import dry_run
 from registry.training.runner import train
+from registry.training.trial.dry_run import dry_run
 from tests.support.cases import for_each
 from tests.support.runs import read_losses, start_two_ranks, train_command
 

@@ -15,7 +15,7 @@ from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
 from registry import ConfigError, load_config
 from registry.config.sections import Train
 from registry.io import checkpoint
-from registry.training import mmengine_runner
+from registry.training.engine import mmengine_runner
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper
 from tests.support.runs import write_config

@@ -25,7 +25,7 @@ from zoo.annotate.frame_selection import find_blank_frames, select_frames
 from zoo.annotate.suggestions import load_pretrained_features
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.label_table import open_labelled
+from zoo.fewshot.labels.label_table import open_labelled
 
 NAMES = ("nose", "left_ear", "right_ear", "tail")
 POSE = np.array([[0, -0.5], [-0.25, -0.15], [0.25, -0.15], [0, 0.5]])
@@ -291,7 +291,9 @@ def test_a_change_that_cannot_be_made_changes_nothing(data, monkeypatch):
     def full_disk(*_):
         raise OSError("no space")
 
-    monkeypatch.setattr("zoo.fewshot.label_table.write_labels", full_disk)  # for the backup only
+    monkeypatch.setattr(
+        "zoo.fewshot.labels.label_table.write_labels", full_disk
+    )  # for the backup only
     with pytest.raises(OSError, match="no space"):
         session.remove_point("tail")
     assert (session.names, session.file.read_text()) == (NAMES, table)

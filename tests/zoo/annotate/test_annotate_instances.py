@@ -22,7 +22,7 @@ from zoo.annotate import PAGE, AnnotationSession
 from zoo.annotate.instances import track_instances
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.label_table import labelled_instances, open_labelled
+from zoo.fewshot.labels.label_table import labelled_instances, open_labelled
 
 
 def prepare(folder, out, *options):

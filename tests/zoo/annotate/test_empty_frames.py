@@ -13,7 +13,7 @@ from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.cli import main, web_server
-from zoo.fewshot.empty_frames import read_empty
+from zoo.fewshot.labels.empty_frames import read_empty
 
 POSE = [[0.5, 0.5], [0.25, 0.5]]
 

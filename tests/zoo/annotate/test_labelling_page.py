@@ -25,7 +25,7 @@ from tests.support.zoo_packages import loadable_package
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.label_table import open_labelled
+from zoo.fewshot.labels.label_table import open_labelled
 
 
 @pytest.fixture(scope="module")

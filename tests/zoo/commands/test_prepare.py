@@ -95,7 +95,7 @@ def test_the_list_has_every_dataset(capsys):
 def test_a_config_without_its_data_names_the_command(config, name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(
-        "registry.training.preflight._fetch_weights",
+        "registry.training.trial.preflight._fetch_weights",
         lambda stage: pytest.fail("downloads before it looks for the data"),
     )
     code, _, err = run_cli(capsys, "train", config)

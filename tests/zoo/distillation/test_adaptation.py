@@ -16,7 +16,7 @@ from registry.errors import ConfigError
 from zoo.distillation import adaptation
 from zoo.distillation.distill import distill
 from zoo.distillation.self_labels import SelfLabeller
-from zoo.fewshot.warm_start import match_keypoints
+from zoo.fewshot.training.warm_start import match_keypoints
 from zoo.recordings.frame import Frame
 
 BODY = slice(6)  # from the snout to the base of the tail

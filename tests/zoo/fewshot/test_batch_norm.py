@@ -5,7 +5,7 @@ import torch
 
 import zoo
 from components.datasets.puppets import Puppets
-from zoo.fewshot.batch_norm import correct_batch_norm
+from zoo.fewshot.training.batch_norm import correct_batch_norm
 
 
 @pytest.fixture

@@ -15,15 +15,15 @@ from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import annotated, prepare_walk
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.fewshot import sizes, stage_folders
-from zoo.fewshot.advice import limiting_factor, share_with_twice_the_labels
-from zoo.fewshot.assembly import EnsembleConfig
-from zoo.fewshot.budget import Budget, check_request
-from zoo.fewshot.model_selection import select
+from zoo.fewshot.evaluation.advice import limiting_factor, share_with_twice_the_labels
+from zoo.fewshot.evaluation.model_selection import select
+from zoo.fewshot.planning import sizes, stage_folders
+from zoo.fewshot.planning.budget import Budget, check_request
+from zoo.fewshot.planning.schedule import Schedule, Stage, StageMaker, StageScores
+from zoo.fewshot.planning.timing import StepTime, Timing
 from zoo.fewshot.recipe import load_recipe
-from zoo.fewshot.schedule import Schedule, Stage, StageMaker, StageScores
-from zoo.fewshot.stage_loop import best_stage
-from zoo.fewshot.timing import StepTime, Timing
+from zoo.fewshot.training.assembly import EnsembleConfig
+from zoo.fewshot.training.stage_loop import best_stage
 
 TINY = {
     "image_size": 32,
@@ -59,7 +59,7 @@ def test_more_labels_get_more_steps_and_views_unless_a_length_is_given():
 @pytest.mark.slow
 def test_a_gpu_gets_more_steps_and_tunes_the_backbone_if_no_fold_shares_it(monkeypatch):
     on_cpu = maker(805).default_stages()
-    monkeypatch.setattr("zoo.fewshot.schedule.select_device", lambda: torch.device("cuda"))
+    monkeypatch.setattr("zoo.fewshot.planning.schedule.select_device", lambda: torch.device("cuda"))
     on_gpu = maker(805).default_stages()
     assert images_seen(on_gpu[1]) == 8 * images_seen(on_cpu[1])
     assert [stage.finetune for stage in on_gpu] == [False, False, True]
@@ -214,7 +214,7 @@ def weights(run):
 def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
     data, tmp_path, monkeypatch, capsys
 ):
-    monkeypatch.setattr("zoo.fewshot.stage_loop.MAX_ERROR_RATIO", 1e9)
+    monkeypatch.setattr("zoo.fewshot.training.stage_loop.MAX_ERROR_RATIO", 1e9)
     stages = [Stage(3, 2, 14), Stage(2, 2, 28, 6, 2), Stage(2, 2, 0, 6, finetune=True)]
     Schedule(stages, split=True, config_iterations=800).save(tmp_path)
     whole, stopped = tmp_path / "whole", tmp_path / "stopped"
@@ -265,8 +265,8 @@ def test_more_minutes_and_more_labels_continue_from_the_model(data, tmp_path, mo
     # A step is said to take an hour, beside which the real seconds do not count.
     monkeypatch.setattr(Timing, "stage_seconds", lambda _, stage, __: 3600.0 * stage.iterations)
     monkeypatch.setattr(Budget, "note_duration", lambda *_: None)
-    monkeypatch.setattr("zoo.fewshot.budget.MIN_SCALE", 1e-3)
-    monkeypatch.setattr("zoo.fewshot.budget.MIN_LATER_SCALE", 6e-3)
+    monkeypatch.setattr("zoo.fewshot.planning.budget.MIN_SCALE", 1e-3)
+    monkeypatch.setattr("zoo.fewshot.planning.budget.MIN_LATER_SCALE", 6e-3)
     options = {**TINY, "finetuning_lr": 0}
     words = ["fit", str(data), "--out", str(out), "--cfg-options"]
     words += [f"{key}={value}" for key, value in options.items()]

@@ -33,13 +33,13 @@ from zoo._compat.released_fit import find_failed_trials
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
 from zoo.evaluation.label_free_scores import score_without_labels
-from zoo.fewshot import stage_folders
-from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.config_options import default_options, rotation_spread
-from zoo.fewshot.cross_validation import mask_unlearnable, mean_baseline_errors
-from zoo.fewshot.label_table import from_normalized, normalize, open_labelled
-from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.pseudo_labels import track_labels
+from zoo.fewshot.evaluation.batch_predict import predict_keypoints
+from zoo.fewshot.evaluation.cross_validation import mask_unlearnable, mean_baseline_errors
+from zoo.fewshot.evaluation.linear_probe import LinearProbe
+from zoo.fewshot.labels.label_table import from_normalized, normalize, open_labelled
+from zoo.fewshot.planning import stage_folders
+from zoo.fewshot.planning.config_options import default_options, rotation_spread
+from zoo.fewshot.training.pseudo_labels import track_labels
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -506,7 +506,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     session = AnnotationSession(data, NAMES)
     for clip, t in ((0, 5), (0, 25), (0, 45), (1, 10), (1, 50)):
         session.set_points(clip, t, page_points(session, clip, t))
-    monkeypatch.setattr("zoo.fewshot.pseudo_labels.MIN_MASS", 0.0)
+    monkeypatch.setattr("zoo.fewshot.training.pseudo_labels.MIN_MASS", 0.0)
     monkeypatch.setattr("zoo.fewshot.detection.crops.MIN_DETECTION_SCORE", 0.0)
     # a backbone that the user has asked for is never left out
     assert main(["fit", str(data), "--out", str(out), *TINY_ARGS]) == 2

@@ -17,10 +17,10 @@ from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
 from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
-from zoo.fewshot import sizes
-from zoo.fewshot.config_options import is_mostly_upright
+from zoo.fewshot.planning import sizes
+from zoo.fewshot.planning.config_options import is_mostly_upright
+from zoo.fewshot.planning.schedule import Schedule, Stage, StageMaker
 from zoo.fewshot.recipe import load_recipe
-from zoo.fewshot.schedule import Schedule, Stage, StageMaker
 
 ENCODER = {
     "type": "encoders/pretrained_unet",

@@ -11,14 +11,14 @@ from torch.nn import functional as F
 
 import zoo
 from components.data.formats.detect_format import read_labels
-from components.data.store.reader import FrameStore
-from components.ops.grid import plane
-from components.steps.keypoint_propagation import (
+from components.data.motion.keypoint_propagation import (
     GRID_SIZE,
     Transition,
     estimate_transition,
     propagate_keypoints,
 )
+from components.data.store.reader import FrameStore
+from components.ops.grid import plane
 from registry.errors import ConfigError
 from registry.runtime.precision import PrecisionPlan
 from tests.support.tiny.discovery import BACKBONE
@@ -26,11 +26,11 @@ from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk, 
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import settings
-from zoo.fewshot.label_table import from_normalized, open_labelled, write_labels
-from zoo.fewshot.next_frame import least_confident
-from zoo.fewshot.propagation import choose_rotation, open_propagated, select_keyframes
+from zoo.fewshot.labels.label_table import from_normalized, open_labelled, write_labels
+from zoo.fewshot.labels.next_frame import least_confident
+from zoo.fewshot.labels.propagation import choose_rotation, open_propagated, select_keyframes
 from zoo.fewshot.recipe import load_recipe
-from zoo.fewshot.warm_start import learned_frames
+from zoo.fewshot.training.warm_start import learned_frames
 from zoo.models.runs import describe_fit, training_seconds
 from zoo.moved_projects import relocated_paths
 

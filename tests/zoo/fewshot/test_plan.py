@@ -5,12 +5,12 @@ import numpy as np
 import pytest
 
 from zoo.cli import main
-from zoo.fewshot.config_options import default_options
-from zoo.fewshot.cross_validation import choose_split
-from zoo.fewshot.label_table import open_labelled
-from zoo.fewshot.plan import make_plan
+from zoo.fewshot.evaluation.cross_validation import choose_split
+from zoo.fewshot.labels.label_table import open_labelled
+from zoo.fewshot.planning.config_options import default_options
+from zoo.fewshot.planning.plan import make_plan
+from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import load_recipe
-from zoo.fewshot.schedule import Schedule
 
 
 @pytest.mark.slow

@@ -19,8 +19,8 @@ from tests.support.platforms import posix_only
 from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE
 from tests.support.tiny.discovery import BACKBONE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
-from zoo.fewshot.head_training import finetuning_config
 from zoo.fewshot.recipe import load_recipe
+from zoo.fewshot.training.head_training import finetuning_config
 from zoo.models import load as load_module
 from zoo.models import metadata, preprocess
 from zoo.models.architecture import build_architecture, get_architecture

@@ -16,7 +16,7 @@ from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
 from components.data.media import video, video_writer
-from components.steps.relative_motion import expand_batch, pose_distance, relative_motion
+from components.rendering.relative_motion import expand_batch, pose_distance, relative_motion
 from registry import build, load_config
 from registry.contract import Encoding, Landmarks, Pose
 from registry.framing import stated_framing

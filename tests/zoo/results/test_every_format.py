@@ -17,7 +17,7 @@ from components.data.store.reader import FrameStore
 from tests.support.cases import for_each
 from zoo.annotate.project import LabelProject
 from zoo.cli import main
-from zoo.fewshot.label_table import from_normalized, labelled_instances, open_labelled
+from zoo.fewshot.labels.label_table import from_normalized, labelled_instances, open_labelled
 from zoo.inference.anchors import read_identities, select_recording
 from zoo.recordings.recording import VideoRecording
 

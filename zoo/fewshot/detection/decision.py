@@ -20,7 +20,6 @@ from registry.runtime import shell
 from registry.runtime.progress import log_to, write_line
 from registry.thresholds import THRESHOLDS_KEY
 from registry.type_aliases import Array
-from zoo.fewshot.config_options import MIN_FRAMES_FOR_UPRIGHT, UPRIGHT_ROTATION_DEG, is_upright
 from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, train_detector
 from zoo.fewshot.detection.frames import (
@@ -36,9 +35,14 @@ from zoo.fewshot.detection.frames import (
 from zoo.fewshot.detection.held_out import held_out_boxes
 from zoo.fewshot.detection.presence import choose_thresholds, collect_empty_images
 from zoo.fewshot.detection.trial import crops_are_better
-from zoo.fewshot.label_table import LABELS_FILE
+from zoo.fewshot.labels.label_table import LABELS_FILE
+from zoo.fewshot.planning.config_options import (
+    MIN_FRAMES_FOR_UPRIGHT,
+    UPRIGHT_ROTATION_DEG,
+    is_upright,
+)
+from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
-from zoo.fewshot.schedule import Schedule
 from zoo.training.part_training import Weights, discard_checkpoint
 
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials

@@ -20,8 +20,13 @@ from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.type_aliases import Array
-from zoo.fewshot.empty_frames import read_empty
-from zoo.fewshot.label_table import FrameId, from_normalized, labelled_instances, locate_frames
+from zoo.fewshot.labels.empty_frames import read_empty
+from zoo.fewshot.labels.label_table import (
+    FrameId,
+    from_normalized,
+    labelled_instances,
+    locate_frames,
+)
 
 CROP_SCALE = 1.4  # side of a crop, in diameters of the circle around the keypoints
 MIN_SIZE_RATIO = 1.6  # instances that differ less in size get crops of one size

@@ -31,7 +31,7 @@ from zoo.fewshot.detection.frames import (
     iter_whole_frames,
     window_crops,
 )
-from zoo.fewshot.label_table import FrameId
+from zoo.fewshot.labels.label_table import FrameId
 from zoo.fewshot.recipe import Recipe
 
 # in the folder of the trials

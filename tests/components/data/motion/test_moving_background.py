@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from components.data.motion.moving_background import MovingBackground, View
-from components.steps.context_background import context_background
+from components.rendering.context_background import context_background
 
 HOLE = np.s_[20:76, 70:90]
 

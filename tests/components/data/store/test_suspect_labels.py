@@ -15,9 +15,9 @@ from tests.support.browser import opened
 from tests.support.readers.walking_mouse import NAMES, POINTS, write_coco, write_frames
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.cli.web_server import create_server
-from zoo.fewshot.cross_validation import HeldOutPredictions, assign_folds
-from zoo.fewshot.label_table import labelled_instances
-from zoo.fewshot.report import summarize
+from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions, assign_folds
+from zoo.fewshot.evaluation.report import summarize
+from zoo.fewshot.labels.label_table import labelled_instances
 
 LABELS = POINTS.copy()
 LABELS[5, [0, 3]] = POINTS[5, [3, 0]]

@@ -14,10 +14,10 @@ from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
 from components.datasets.backgrounds import Backgrounds
 from components.datasets.frames import Frames
+from components.diagnostics.moving_camera import describe_subtraction
 from components.losses.frame_difference import FrameDifference
 from components.losses.on_moving import OnMoving
-from components.steps.foreground import find_foreground
-from components.steps.moving_camera import describe_subtraction
+from components.training.foreground import find_foreground
 from components.transforms.cut_and_paste import CutAndPaste
 from components.transforms.difference_target import DifferenceTarget
 from registry.config.sections import parse_section

@@ -13,10 +13,10 @@ import zoo
 from components.data.store.contact_sheets import OUTLINE_COLOUR
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
+from components.diagnostics.verdict import compare_with_mask, count_distinct
 from components.encoders.feature_head import FeatureHead
 from components.ops.stats.patch_features import mask_classifier
-from components.steps.fit_encoder import fit_to_images
-from components.steps.verdict import compare_with_mask, count_distinct
+from components.training.fit_encoder import fit_to_images
 from registry.build import build_model
 from registry.data.loader import RunCache
 from tests.support.tiny.handheld import (

@@ -1,0 +1,1 @@
+"""Checks of a run's data and landmarks; each returns findings."""

@@ -1,0 +1,154 @@
+"""Notice training clips that differ in shape, or that hold several recordings."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import pairwise
+from typing import Any
+
+import cv2
+import numpy as np
+
+from components.data.motion.cuts import CutDetector
+from components.data.motion.foreground import downscale
+from components.data.sources.label_matching import strip_suffixes
+from components.data.store.reader import FrameStore
+from components.diagnostics.data_summary import (
+    READ_ERRORS,
+    list_some,
+    list_used_clips,
+    measure_sizes,
+)
+from components.training.fit_encoder import is_frames
+from registry.data.loader import evenly_spaced
+from registry.framing import unwrap_dataset
+from registry.image_size import as_pair
+
+MAX_STRETCH_RATIO = 1.2  # between the aspect ratios of images that count as alike
+MAX_NAMED_CLIPS, MAX_NAMES = 200, 500  # clips whose frames' names are compared, and names of each
+MAX_SEARCHED_CLIPS, NUM_STRETCHES = 6, 6  # clips that are searched for cuts, and parts of each
+MIN_SEARCHED_SIDE = 64  # pixels; smaller frames have too little detail to tell a cut from a pan
+MIN_CUT_CHANGE = 2.0  # relative to the change just before or after; sparse frames all change much
+NUM_PAIRS, MAX_ALIKE_PAIRS = 12, 2  # of consecutive frames, if these are unrelated photographs
+
+
+def check_clips(dataset: Any) -> Iterator[str]:
+    """Yield the warnings on a user's own frames in ``data.train``; only a sample is looked at."""
+    frames = unwrap_dataset(dataset)
+    if not is_frames(frames):
+        return
+    source = frames.frame_source()
+    is_prepared = isinstance(source, FrameStore)
+    if is_prepared and not source.has_whole_frames:  # its reader has made crops, and found the cuts
+        return
+    yield from _check_shapes(dataset, is_prepared)
+    if frames is dataset and frames.pair == "same":
+        return
+    problem = _find_series(frames)
+    with suppress(*READ_ERRORS):
+        problem = problem or _find_cuts(frames, list_used_clips(dataset))
+    if problem:
+        yield (
+            f"warning: {problem}. Frames of different scenes are then paired as those of one clip. "
+            "Give each recording a folder of its own, or let `keypoint-zoo prepare video` split "
+            "them at their cuts."
+        )
+
+
+def _check_shapes(dataset: Any, is_prepared: bool) -> Iterator[str]:
+    if not (sizes := measure_sizes(dataset)):
+        return
+    aspects = {size: size[0] / size[1] for size in sizes}
+    narrow, wide = min(sizes, key=aspects.__getitem__), max(sizes, key=aspects.__getitem__)
+    ratio = aspects[wide] / aspects[narrow]
+    if ratio > MAX_STRETCH_RATIO:
+        examples = ["{} x {} in '{}'".format(*size, sizes[size]) for size in (narrow, wide)]
+        if sizes[narrow] == sizes[wide]:  # one folder of photographs
+            examples[0] = "{} x {}".format(*narrow)
+        remedy = "prepare them with --fit pad" if is_prepared else "set data.train.fit=pad"
+        yield (
+            f"warning: the frames of data.train have different shapes, {' and '.join(examples)}. "
+            f"Once stretched, a subject is {ratio:.1f} times as broad in the first. To keep the "
+            f"proportions, {remedy}."
+        )
+
+
+def _find_series(frames: Any) -> str:
+    """Describe a clip in which the numbers of the files start anew, as in a_0, a_1, b_0, b_1."""
+    source = frames.frame_source()
+    for clip in evenly_spaced(len(source.lengths), MAX_NAMED_CLIPS):
+        times = evenly_spaced(int(source.lengths[clip]), MAX_NAMES)
+        names = (strip_suffixes(source.frame_name(clip, t)) for t in times)
+        patterns = Counter(re.sub(r"\d+(?=\D*$)", "*", name) for name in names)
+        # the seconds of a time of day start anew too
+        series = [p for p, count in patterns.items() if count > 1 and not _has_time(p)]
+        if len(series) > 1:
+            return (
+                f"the clip '{source.name(clip)}' has several series of files, {list_some(series)}"
+            )
+    return ""
+
+
+def _has_time(pattern: str) -> bool:
+    return bool(re.search(r"\d\d[-:.]\d\d[-:._]\*|\d\.\*", pattern))
+
+
+def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> str:
+    """Describe a cut in one of the longest clips."""
+    if min(as_pair(frames.image_size)) < MIN_SEARCHED_SIDE:
+        return ""
+    for name, indices in sorted(clips, key=lambda clip: -len(clip[1]))[:MAX_SEARCHED_CLIPS]:
+        if _are_unrelated(frames, indices):
+            return f"the frames of the clip '{name}' look like unrelated photographs"
+        ends = np.linspace(indices.start, indices.stop - 1, NUM_STRETCHES + 1, dtype=int)
+        for first, last in pairwise(np.unique(ends).tolist() if indices else ()):
+            cut = _bisect_cut(frames, first, last)
+            if cut is not None and _is_sudden(frames, cut, indices):
+                return f"the clip '{name}' has a cut before its frame {cut - indices.start}"
+    return ""
+
+
+def _are_unrelated(frames: Any, clip: range) -> bool:
+    if len(clip) <= NUM_PAIRS:
+        return False
+    num_alike = 0
+    for t in evenly_spaced(len(clip) - 1, NUM_PAIRS):
+        num_alike += not _differ_in_scene(frames, clip[t], clip[t + 1])
+        if num_alike > MAX_ALIKE_PAIRS:
+            return False
+    return True
+
+
+def _bisect_cut(frames: Any, first: int, last: int) -> int | None:
+    """Return a frame after ``first``, and up to ``last``, that begins a new shot."""
+    if not _differ_in_scene(frames, first, last):
+        return None
+    while last - first > 1:
+        middle = (first + last) // 2
+        if _differ_in_scene(frames, first, middle):
+            last = middle
+        elif _differ_in_scene(frames, middle, last):
+            first = middle
+        else:  # the scene changes gradually
+            return None
+    return last
+
+
+def _is_sudden(frames: Any, cut: int, clip: range) -> bool:
+    """Return whether the image changes far more at a cut than just before or after it."""
+    changes = {
+        index: cv2.norm(frames.image(index - 1), frames.image(index), cv2.NORM_L1)
+        for index in (cut - 1, cut, cut + 1)
+        if index in clip[1:]
+    }
+    return bool(changes[cut] > MIN_CUT_CHANGE * min(changes.values()))
+
+
+def _differ_in_scene(frames: Any, first: int, second: int) -> bool:
+    detector = CutDetector()
+    for index in (first, second):
+        detector.update(downscale(frames.image(index)))
+    return bool(detector.frames)

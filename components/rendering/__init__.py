@@ -1,0 +1,1 @@
+"""Drawing with a trained pipeline: animation, backgrounds and limbs."""

@@ -1,0 +1,1 @@
+"""What several pipelines and losses share in training."""

@@ -1,0 +1,1 @@
+"""Connecting the parts of a pipeline: their sizes, and conversions between them."""

@@ -1,0 +1,1 @@
+"""mmengine's runner, hooks and visualisation backends."""

@@ -1,0 +1,82 @@
+"""mmengine's ``EarlyStoppingHook`` on our metrics: its checks, and its state in a checkpoint."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from mmengine.hooks import EarlyStoppingHook
+
+from registry.build import build
+from registry.config.sections import parse_section
+from registry.training.engine.mmengine_classes import NoEffectError, unknown_name_error
+
+Node = Mapping[str, Any]
+
+
+def metric_rule(monitor: Any, cfg: Mapping[str, Any], path: str) -> str:
+    """Return ``greater`` or ``less``: the direction in which a metric of the config improves.
+
+    Raises:
+        ConfigError: the hook at ``path`` cannot monitor it.
+    """
+    if parse_section(cfg, "data").val is None or not parse_section(cfg, "train").evaluate_every:
+        raise NoEffectError(f"{path}: early stopping needs data.val and train.evaluate_every.")
+    metrics = parse_section(cfg, "evaluate").metrics
+    if str(monitor) not in metrics:
+        raise unknown_name_error(f"{path}: evaluate.metrics has no", str(monitor), metrics)
+    metric = build(metrics[monitor], f"evaluate.metrics.{monitor}", "metrics")
+    return "greater" if metric.higher_is_better else "less"
+
+
+def check_rule(hook: EarlyStoppingHook, cfg: Mapping[str, Any], path: str) -> None:
+    """Warn if a hook prefers the worse score; raises as :func:`metric_rule` does."""
+    rule = metric_rule(hook.monitor, cfg, path)
+    if hook.rule != rule:
+        warnings.warn(
+            f"{path}: rule='{hook.rule}' stops the run when it gets better, since a "
+            f"{'higher' if rule == 'greater' else 'lower'} '{hook.monitor}' is better. Remove the "
+            f"rule, or set rule='{rule}'.",
+            stacklevel=1,
+        )
+
+
+def save_state(runner: Any) -> list[list[Any]]:
+    """Return the state of each such hook, which mmengine's does not save."""
+    stopped = runner.train_loop.stop_training
+    return [[hook.wait_count, float(hook.best_score), stopped] for hook in _hooks(runner)]
+
+
+def load_state(runner: Any, states: Sequence[Sequence[Any]], saved_nodes: Sequence[Node]) -> None:
+    """Restore what :func:`save_state` has returned; a changed hook lets a stopped run go on.
+
+    Args:
+        runner: its hooks know their config as ``node``.
+        states: from the checkpoint.
+        saved_nodes: all hooks of the config in the checkpoint.
+    """
+    for hook, (wait_count, best_score, stopped) in zip(_hooks(runner), states):
+        node = getattr(hook, "node", {})
+        same = [old for old in saved_nodes if _agree(old, node, "type", "monitor", "rule")]
+        if not same:  # its best score is of something else
+            continue
+        hook.wait_count, hook.best_score = wait_count, best_score
+        keys = {*node, *same[0]} - {"patience", "priority"}
+        has_patience = (
+            node.get("patience") != same[0].get("patience") and hook.patience > wait_count
+        )
+        if stopped and _agree(same[0], node, *keys) and not has_patience:
+            runner.train_loop.stop_training = True
+            runner.logger.info(
+                f"{node['type']} has stopped this run, so nothing is trained. To go on, raise its "
+                f"patience above {wait_count}, change its other settings, or remove it."
+            )
+
+
+def _agree(first: Node, second: Node, *keys: str) -> bool:
+    return all(first.get(key) == second.get(key) for key in keys)
+
+
+def _hooks(runner: Any) -> list[Any]:
+    return [hook for hook in runner.hooks if isinstance(hook, EarlyStoppingHook)]

@@ -1,0 +1,1 @@
+"""Options that trade time for memory."""

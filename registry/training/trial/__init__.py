@@ -1,0 +1,1 @@
+"""The trial step, which finds a config's mistakes before training."""

@@ -1,0 +1,148 @@
+"""Try every stage of a training before the first is trained, which can take days."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_start, replaces_random_vgg
+from registry.build import build, build_model, is_component, resolve
+from registry.config.edits import walk
+from registry.config.runner_keys import runner_settings
+from registry.config.sections import is_recipe, parse_section
+from registry.config.swaps import get_notes
+from registry.data.digests import digest_training_data
+from registry.data.loader import LazyDatasets
+from registry.errors import ConfigError
+from registry.io import provenance
+from registry.io.downloads import MissingWeightsError
+from registry.runtime.distributed import show_status
+from registry.training.engine.custom_hooks import build_hooks
+from registry.training.engine.dashboards import Dashboards
+from registry.training.initial_weights import FindWeights, InitialWeights, load_initial_weights
+from registry.training.stages import Stage, find_init_dirs
+from registry.training.trial.dry_run import dry_run
+from registry.typecheck import get_arguments
+
+WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
+SECTIONS = ("model", "losses", "evaluate", "data")
+
+
+def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None) -> None:
+    """Read the data of each stage, fetch its pretrained weights, and take its trial step.
+
+    Only download caches are written.
+
+    Args:
+        stages: from ``list_stages``.
+        find_weights: reads the models of the zoo that ``train.init`` names.
+
+    Raises:
+        ConfigError: an input is missing or unusable, a step fails, initial weights will not fit, or
+            the data of a trained init config have changed.
+    """
+    first, *waiting = stages
+    if stages[-1].is_new:
+        _check_init_data(stages[-1].cfg, stages[-1].init_root)
+    for stage in reversed(stages):  # a mistake that they share is reported under the user's own key
+        with _naming(stage):
+            _try_stage(stage)
+        if stage is not first:  # decoded videos would fill the memory until its turn
+            stage.datasets = None
+    # The first stage's job finds these mistakes at once. The others would find them much later.
+    models = {s.work_dir: build_model(s.cfg, to_fill=True) for s in stages if waiting}
+    stand_ins = {
+        folder: InitialWeights(folder.name, model.state_dict()) for folder, model in models.items()
+    }
+    for stage in waiting:
+        with _naming(stage):
+            _check_start(stage, models[stage.work_dir], stand_ins, find_weights)
+
+
+@contextmanager
+def _naming(stage: Stage) -> Iterator[None]:
+    """Say in an error which init config it concerns."""
+    try:
+        yield
+    except ConfigError as error:
+        if not stage.prefix:
+            raise
+        raise ConfigError(f"{stage.prefix.rstrip('.')}: {error}") from error.__cause__ or error
+
+
+def _try_stage(stage: Stage) -> None:
+    show_status("reading the data ...")
+    stage.datasets = LazyDatasets(parse_section(stage.cfg, "data"))
+    for split in ("train", "prior", "val"):  # missing data are reported before any download
+        stage.datasets(split)
+    _fetch_weights(stage)
+    if not stage.is_new:
+        return
+    for note in get_notes(stage.cfg):
+        stage.say(f"{stage.prefix}{note}")
+    if (offline_cfg := config_to_start(stage.cfg)) is not stage.cfg:
+        stage.cfg = offline_cfg
+        stage.say(OFFLINE_MESSAGE)
+    if stage.trial_step and not is_recipe(stage.cfg):
+        show_status("trying the model ...")
+        stage.warnings = dry_run(stage.cfg, stage.datasets, None, stage.draws)
+
+
+def _check_start(
+    stage: Stage, model: Any, stand_ins: Mapping[Path, InitialWeights], find: FindWeights | None
+) -> None:
+    """Build the hooks and dashboards of a stage, and load its initial weights or stand-ins."""
+    if not is_recipe(stage.cfg):  # it has no steps
+        build_hooks(stage.cfg)
+        Dashboards(runner_settings(stage.cfg).get("visualizer"), Path())
+    if stage.is_new:
+        untrained = {name: stand_ins[folder] for name, folder in stage.pending.items()}
+        load_initial_weights(model, stage.cfg, stage.init_root, find, untrained)
+
+
+def _check_init_data(cfg: Mapping[str, Any], init_root: Path) -> None:
+    """Raise ConfigError if the run of an init config was trained on data that have changed."""
+    for name, folder in find_init_dirs(cfg, init_root).items():
+        init_cfg = cfg["origins"][name]
+        if (folder / "last.pth").is_file() and provenance.read_record(folder).get("inputs"):
+            try:
+                inputs = digest_training_data(LazyDatasets(parse_section(init_cfg, "data")), folder)
+            except (ConfigError, OSError):  # a finished run is of use without its data
+                inputs = {}
+            advice = "It is the run of train.init: move it away to train it again."
+            provenance.check_unchanged(folder, inputs, advice)
+        _check_init_data(init_cfg, init_root)
+
+
+def _fetch_weights(stage: Stage) -> None:
+    """Build each distinct component that reads pretrained weights, and discard it."""
+    names = SECTIONS if stage.is_new else SECTIONS[1:]  # a checkpoint holds the model's weights
+    components = [c for name in names for c in _pretrained_components(stage.cfg.get(name), name)]
+    checked = []
+    for path, node, argument in components:
+        # a new run can do without the ResNet-18 of its loss; see config_to_start
+        if node in checked or (stage.is_new and replaces_random_vgg(node)):
+            continue
+        checked.append(node)
+        try:
+            build(node, path)
+        except ConfigError as error:
+            if not isinstance(error.__cause__, (MissingWeightsError, OSError)):
+                raise
+            keys = [key for key, other, _ in components if other == node]
+            options = " ".join(f"{stage.prefix}{key}.{argument}=FILE" for key in keys)
+            raise ConfigError(f"{error} On the command line: --cfg-options {options}") from error
+
+
+def _pretrained_components(section: Any, name: str) -> Iterator[tuple[str, Any, str]]:
+    """Yield key, config and weight argument of components that read weights, inner ones first."""
+    for path, node in sorted(walk({name: section}), key=lambda item: -item[0].count(".")):
+        if not is_component(node):
+            continue
+        parameters = get_arguments(resolve(node["type"], path)) or {}
+        for argument in WEIGHT_ARGUMENTS:
+            source = node.get(argument, getattr(parameters.get(argument), "default", None))
+            if isinstance(source, str) and source != "random":
+                yield path, node, argument

@@ -1,0 +1,1 @@
+"""Scoring the model of ``fit`` beside its baselines."""

@@ -1,0 +1,119 @@
+"""After the last stage of a ``fit``: score the baselines, and gather the result."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+import torch
+
+from components.data.store.reader import FrameStore
+from components.ops.stats.calibration import TYPICAL, calibrated_logits
+from registry.config.loader import load_config
+from registry.data.loader import evenly_spaced
+from registry.evaluation.evaluator import evaluate, write_metrics
+from registry.io import provenance
+from registry.training.work_dir import load_pipeline
+from zoo.fewshot.detection.held_out import DetectedCrops
+from zoo.fewshot.evaluation import advice
+from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
+from zoo.fewshot.evaluation.linear_probe import LinearProbe
+from zoo.fewshot.evaluation.model_selection import Validation, choose_models, predict_scores
+from zoo.fewshot.evaluation.report import FitResult, method_folder, summarize
+from zoo.fewshot.labels.empty_frames import read_empty
+from zoo.fewshot.labels.label_table import frame_name, locate_frames, single_poses, whole_name
+from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
+from zoo.fewshot.planning.plan import Run, Runs
+from zoo.fewshot.training.assembly import Assembler
+
+NUM_CANDIDATE_FRAMES = 16  # for the next label
+
+
+def conclude(
+    plan: Runs,
+    validation: Validation,
+    detected: DetectedCrops,
+    probe: LinearProbe | None,
+    out: Path,
+) -> FitResult:
+    """Write the scores and the learning curve of the saved models, and return the result."""
+    models, history = choose_models(plan, validation), plan.schedule.history
+    folders = [_score_baselines(run, validation.stage) for run in plan.tested_runs]
+    predictions = {method: candidate.held_out for method, candidate in models.items()}
+    mass = torch.from_numpy(models["heatmaps"].mass)
+    result = summarize(
+        plan.store,
+        predictions,
+        folders,
+        plan.folds,
+        plan.by_recording,
+        probe,
+        out,
+        plan.schedule.split,
+        calibrated_logits(mass, mass.new_tensor(TYPICAL)).numpy(),
+    )
+    provenance.record_scores(out)
+    advice.draw_learning_curve(history, out)
+    [entry] = [each for each in history if each.stage == validation.stage]
+    images = plan.images(plan.labels.row_places[:BATCH_SIZE])
+    return replace(
+        result,
+        has_detector=plan.detector is not None and result.folder == out,
+        tests_from_scratch=plan.tests_from_scratch,
+        num_missed=detected.num_missed,
+        crops_per_second={
+            m: advice.crops_per_second(method_folder(out, m), images) for m in models
+        },
+        learning_curve=tuple(history),
+        error_with_twice_the_labels=result.expected_error
+        * advice.share_with_twice_the_labels(entry),
+        limited_by=advice.limiting_factor(entry),
+    )
+
+
+def conclude_untested(assembler: Assembler, given: FrameStore) -> FitResult:
+    """Return a result without errors; ``given`` is the set with the user's own labels."""
+    next_frame = _choose_next_frame(assembler, given)
+    if next_frame is not None:
+        write_next_frame(assembler.out, next_frame)
+    has_small = assembler.default_choice(0).feature_weight > 0
+    return FitResult(
+        folder=assembler.out,
+        method_errors=dict.fromkeys(("heatmaps", "small") if has_small else ("heatmaps",), np.nan),
+        keypoint_names=np.array(given.keypoint_names),
+        num_labelled_frames=len(given.labelled),
+        keypoint_errors_px=np.full(len(given.keypoint_names), np.nan),
+        expected_error=np.nan,
+        cross_validation_error=np.nan,
+        confidence_interval=(np.nan, np.nan),
+        error_with_more_labels=np.nan,
+        best_baseline=None,
+        has_detector=assembler.plan.detector is not None,
+        next_frame=next_frame,
+    )
+
+
+def _choose_next_frame(assembler: Assembler, given: FrameStore) -> str | None:
+    """Return the name of the unlabelled frame in which the model is least confident."""
+    plan, store = assembler.plan, assembler.plan.store
+    done = {*single_poses(given).files, *(frame_name(given, f) for f in read_empty(given))}
+    sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), NUM_CANDIDATE_FRAMES))
+    names = {frame: whole_name(frame_name(store, frame)) for frame in sampled}
+    frames = [frame for frame in sampled if names[frame] not in done]
+    if not frames:
+        return None
+    last = len(plan.schedule.stages) - 1
+    scores = predict_scores(assembler, assembler.default_choice(last), last, frames)
+    return names[frames[least_confident(scores)]]
+
+
+def _score_baselines(run: Run, stage: int) -> Path:
+    """Evaluate a run's network on the pixels beside the baselines; return its folder."""
+    folder = run.folder(stage)
+    if not (folder / "metrics.json").is_file():
+        pipeline = load_pipeline(load_config(folder / "config.json"), folder / "last.pth")
+        rows = evaluate(pipeline, run.cfg, "last")
+        write_metrics(rows, folder / "metrics.json")
+        provenance.record_scores(folder)
+    return folder

@@ -1,0 +1,1 @@
+"""The labels from which ``fit`` learns."""

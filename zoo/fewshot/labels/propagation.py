@@ -1,0 +1,200 @@
+"""Turn one to three labelled frames into labels for the frames around them."""
+
+from __future__ import annotations
+
+import math
+from itertools import pairwise
+from pathlib import Path
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from components.data.formats.labels import Labels
+from components.data.media.resize import fit_image
+from components.data.motion.keypoint_propagation import (
+    GRID_SIZE,
+    Transition,
+    estimate_transition,
+    propagate_keypoints,
+)
+from components.data.store.reader import FrameStore
+from registry.build import build
+from registry.contract import as_encoding, need
+from registry.errors import ConfigError
+from registry.runtime.device import select_device
+from registry.runtime.precision import convert_network, select_precision
+from registry.runtime.progress import track_progress, write_line
+from registry.type_aliases import Array
+from zoo.fewshot.labels.empty_frames import read_empty
+from zoo.fewshot.labels.label_table import (
+    FrameId,
+    from_normalized,
+    is_in_sequence,
+    normalize,
+    single_poses,
+    write_labels,
+)
+from zoo.fewshot.planning.config_options import UPRIGHT_ROTATION_DEG, rotation_spread
+from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
+from zoo.fewshot.recipe import FEATURES, Recipe
+
+MAX_KEYFRAME_STEP = 4  # frames; over more, the optical flow loses the limbs
+FLOW_SIZE = 256  # pixels
+PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone
+MIN_POSE_EXTENT = 0.3  # of the labels in a whole frame, which is 2 wide: about four patches
+MIN_FOUND_SHARE = 0.5  # of the labelled points; a frame with fewer would fit any pose of the prior
+MIN_COVERED_SHARE = 0.7  # of a set's frames; with less, the model labels the rest in a second stage
+MIN_UPRIGHT_SHARE = 0.9  # of the propagated poses; the others may be wrong
+MAX_TILT_DEG = 60  # of a subject that leans or jumps, but does not turn as if seen from above
+
+
+def open_propagated(
+    store: FrameStore, recipe: Recipe, out: Path, *, has_backbone: bool, has_begun: bool
+) -> tuple[Path, FrameStore]:
+    """Return the file of the labels with their propagated copies, and the set with these labels.
+
+    A ``fit`` that has begun keeps its file. Without a backbone, patches of pixels are compared.
+
+    Raises:
+        ConfigError: the pose is not found again in any other frame.
+    """
+    file = out / TRIALS_DIR / PROPAGATED_FILE
+    if not (has_begun and file.is_file()):
+        labels = single_poses(store)
+        given = dict(zip(labels.row_places, normalize(store, labels)))
+        if store.has_whole_frames:
+            _warn_of_whole_frames(store, labels)
+        found = _propagate(store, given, recipe, has_backbone)
+        excluded = {*read_empty(store), *given}
+        tried = {frame: xy for frame, xy in found.items() if frame not in excluded}
+        num_given = np.isfinite(labels.xy[..., 0]).sum(axis=1).min()
+        least = max(MIN_FOUND_SHARE * num_given, 1)
+        found = {f: xy for f, xy in tried.items() if np.isfinite(xy[:, 0]).sum() >= least}
+        if not found:
+            raise ConfigError(
+                f"'{store.root}': the labelled points are not found again in the frames around "
+                "them. Label more frames with keypoint-zoo annotate."
+            )
+        write_labels(file, from_normalized(store, (found | given).items()))
+        write_line(f"found the labelled pose again in {len(found)} of {len(tried)} other frames")
+        _warn_of_lost_points(labels, np.stack(list(found.values())))
+    return file, FrameStore(store.root, annotations=str(file))
+
+
+def select_keyframes(lengths: Array, labelled: list[FrameId], count: int) -> list[FrameId]:
+    """Return the labelled frames and up to ``count`` others around them, in the order of time."""
+    clips = {clip for clip, _ in labelled}
+    step = min(math.ceil(sum(lengths[clip] for clip in clips) / count), MAX_KEYFRAME_STEP)
+    candidates = []
+    for clip in clips:
+        times = [t for other, t in labelled if other == clip]
+        distances = np.abs(np.arange(lengths[clip])[:, None] - times).min(axis=1)
+        candidates += [(distances[t], clip, int(t)) for t in np.flatnonzero(distances % step == 0)]
+    nearest = sorted(candidates)[: len(labelled) + count]
+    return sorted((clip, t) for _, clip, t in nearest)
+
+
+def covers_set(propagated: FrameStore) -> bool:
+    """Return whether most frames of a set have a labelled one close by."""
+    gaps = np.diff(propagated.labelled, append=propagated.lengths.sum())
+    num_covered = gaps.clip(max=MAX_KEYFRAME_STEP).sum()
+    return bool(num_covered >= MIN_COVERED_SHARE * propagated.lengths.sum())
+
+
+def choose_rotation(propagated: FrameStore) -> int:
+    """Return the degrees by which to rotate the training images.
+
+    An animal that is seen from above may keep its direction for as long as its labels are
+    followed. So they must cover the set, unless the camera moves, which it rarely does from above.
+    """
+    labels = single_poses(propagated)
+    camera_moves = any(propagated.finding(c).get("camera_moves") for c, _ in labels.row_places)
+    keeps_direction = (
+        rotation_spread(normalize(propagated, labels), MIN_UPRIGHT_SHARE) < MAX_TILT_DEG
+    )
+    is_upright = keeps_direction and (camera_moves or covers_set(propagated))
+    if is_upright:
+        write_line(
+            "the subject keeps its direction, so it is learned upright; if it may face any "
+            "direction, add --cfg-options rotation=180"
+        )
+    return UPRIGHT_ROTATION_DEG if is_upright else 180
+
+
+def _propagate(
+    store: FrameStore, given: dict[FrameId, Array], recipe: Recipe, has_backbone: bool
+) -> dict[FrameId, Array]:
+    starts = [frame for frame in given if is_in_sequence(store, frame)]
+    frames = select_keyframes(store.lengths, starts, round(recipe.cfg["propagation_frames"]))
+    frames = sorted({*frames, *given})
+    missing = np.full((len(store.keypoint_names), 2), np.nan, np.float32)
+    labels = torch.from_numpy(np.stack([given.get(frame, missing) for frame in frames]))
+    labels[(labels.abs() > 1).any(dim=-1)] = torch.nan  # outside of the crop
+    if labels.isnan().all():
+        return {}
+    resized = FrameStore(store.root, FLOW_SIZE, cache=False)
+    transitions = [_transition(resized, *pair) for pair in pairwise(frames)]
+    if has_backbone:
+        features = _extract_features(store, frames, recipe)
+    else:
+        features = torch.stack([_pixel_patches(resized.image(*frame)) for frame in frames])
+    xy = propagate_keypoints(features, transitions, labels)
+    return dict(zip(frames, xy.numpy()))
+
+
+def _transition(store: FrameStore, first: FrameId, second: FrameId) -> Transition | None:
+    (clip, start), (other, stop) = first, second
+    # where the keyframes of two labels meet, they are up to two steps apart
+    if clip != other or stop - start > 2 * MAX_KEYFRAME_STEP:
+        return None
+    return estimate_transition([store.image(clip, t) for t in range(start, stop + 1)])
+
+
+@torch.no_grad()
+def _extract_features(store: FrameStore, frames: list[FrameId], recipe: Recipe) -> Tensor:
+    """Return the features (T, C, h, w) of the head's backbone, on the CPU."""
+    node = recipe.model[FEATURES]["backbone"]
+    # The recipe's layers and size suit its own backbone; another is used as it was given.
+    for key in ("layers", "input_size"):
+        if FEATURES not in recipe.chosen or f"propagation_{key}" in recipe.options:
+            node = {**node, key: recipe.cfg[f"propagation_{key}"]}
+    size = node.get("input_size", recipe.configs[FEATURES]["data"]["train"]["image_size"])
+    device = select_device()
+    with torch.random.fork_rng(devices=[]):
+        torch.manual_seed(0)
+        backbone = build(node, f"model.{FEATURES}.backbone", "encoders").eval().to(device)
+    backbone = convert_network(backbone, select_precision(device)) or backbone
+    maps = []
+    for frame in track_progress(frames, len(frames), "following the labels"):
+        pixels = torch.from_numpy(fit_image(store.detailed(*frame), size)[0]).to(device)
+        encoding = as_encoding(backbone(pixels.movedim(-1, 0)[None] / 255))
+        maps.append(need(encoding, "maps").float().cpu())
+    return torch.cat(maps)
+
+
+def _pixel_patches(image: Array) -> Tensor:
+    """Return the colours (C, h, w) around each pixel of a small copy of an image (S, S, 3)."""
+    small = F.adaptive_avg_pool2d(torch.from_numpy(image).movedim(-1, 0) / 255, GRID_SIZE)
+    padded = F.pad(small, [PATCH_SIZE // 2] * 4, mode="replicate")
+    return F.unfold(padded, PATCH_SIZE).view(-1, GRID_SIZE, GRID_SIZE)
+
+
+def _warn_of_lost_points(labels: Labels, found: Array) -> None:
+    is_lost = np.isnan(found).all(axis=(0, 2)) & np.isfinite(labels.xy).any(axis=(0, 2))
+    if is_lost.any():
+        write_line(
+            f"warning: {', '.join(np.array(labels.names)[is_lost])} could not be followed, and "
+            "will get low scores. Label another frame, or widen the crops if they cut it off."
+        )
+
+
+def _warn_of_whole_frames(store: FrameStore, labels: Labels) -> None:
+    write_line("note: only the labelled subject is learned; any other counts as background.")
+    extent = np.ma.masked_invalid(normalize(store, labels)).ptp(axis=1).max()
+    if 0 < extent < MIN_POSE_EXTENT:
+        write_line(
+            "warning: the subject is too small in these whole frames for its labels to be followed "
+            "well. Prepare the recording with its automatic crop, or label more frames."
+        )

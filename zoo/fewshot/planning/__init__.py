@@ -1,0 +1,1 @@
+"""What ``fit`` will train: its runs, network sizes and steps."""

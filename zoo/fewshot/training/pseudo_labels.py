@@ -1,0 +1,104 @@
+"""Label unlabelled frames with the model of one stage of a ``fit``, for the next stage."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import product
+
+import numpy as np
+import torch
+
+from components.data.formats.labels import Labels
+from components.data.motion.point_tracking import track_forward_backward
+from components.data.store.reader import FrameStore
+from components.ops.flips import flip_order
+from registry.data.feature_cache import use_feature_cache
+from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
+from zoo.fewshot.evaluation.model_selection import iter_batches
+from zoo.fewshot.labels.label_table import FrameId, from_normalized, normalize, write_labels
+from zoo.fewshot.planning.config_options import mirrored_pairs
+from zoo.fewshot.planning.plan import Run, Runs
+from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE
+from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
+from zoo.fewshot.training.head_training import feature_cache
+
+# A keypoint gets no pseudo-label in its least confident frames, unless even there it is confident.
+DROPPED_SHARE, CONFIDENT_MASS, MIN_MASS = 0.25, 0.75, 0.2
+TRACKING_RADIUS_FRAMES = 3  # longer tracks are no more accurate than the model
+
+
+def has_pseudo_labels(plan: Runs, stage: int) -> bool:
+    """Return whether a stage has labelled the frames for the next one, and is thus closed."""
+    return all((run.folder(stage) / PSEUDO_LABELS_FILE).is_file() for run in plan.runs)
+
+
+def write_pseudo_labels(assembler: Assembler, stage: int, teacher: EnsembleConfig) -> None:
+    """Write the labels and pseudo-labels for the next stage into each run's folder of this one."""
+    teacher = replace(teacher, final=False)
+    for run in assembler.plan.runs:
+        if not (file := run.folder(stage) / PSEUDO_LABELS_FILE).is_file():
+            write_labels(file, _pseudo_labels(assembler, run, stage, teacher))
+
+
+def track_labels(store: FrameStore, labels: Labels) -> Labels:
+    """Track labelled keypoints into the neighbouring frames; NaN where a track is lost."""
+    tracks: dict[FrameId, Array] = {}
+    for ((clip, t), xy), step in product(zip(labels.row_places, normalize(store, labels)), (1, -1)):
+        stop = t + step * (TRACKING_RADIUS_FRAMES + 1)
+        indices = [i for i in range(t, stop, step) if 0 <= i < store.lengths[clip]]
+        images = (store.image(clip, i) for i in indices)
+        for i, tracked in zip(indices[1:], track_forward_backward(images, xy)):
+            tracks[clip, i] = tracked
+    return from_normalized(store, tracks.items(), labels.names)
+
+
+def _pseudo_labels(assembler: Assembler, run: Run, stage: int, teacher: EnsembleConfig) -> Labels:
+    """Return the run's labels, the teacher's confident keypoints, and elsewhere their tracks."""
+    plan, store = assembler.plan, assembler.plan.store
+    tracked = track_labels(store, run.labels)
+    points = dict(zip(tracked.row_places, normalize(store, tracked)))
+    if frames := plan.unlabelled(run, plan.schedule.stages[stage + 1].num_unlabelled):
+        # only the final run may use the heads of the others, which know its held-out labels
+        heads = [each.folder(stage) for each in (plan.runs if run.fold is None else [run])]
+        model = assembler.assemble(run, teacher, run.folder(stage), heads)
+        batches, rows = iter_batches(plan.images(frames)), []
+        with use_feature_cache(feature_cache(plan)), torch.no_grad():
+            for images in track_progress(batches, None, "pseudo-labels", "batches"):
+                found = model.decode(model.members(images))
+                assert found.score is not None
+                rows.append(torch.cat((found.xy, found.score[..., None]), dim=-1))
+        xy, mass = np.split(torch.cat(rows).cpu().double().numpy(), [2], axis=-1)
+        hidden = _hidden_share(run)
+        shares = hidden + DROPPED_SHARE * (1 - hidden)
+        thresholds = np.array([np.quantile(mass[:, k], share) for k, share in enumerate(shares)])
+        confident = mass >= thresholds.clip(MIN_MASS, CONFIDENT_MASS)[:, None]
+        for frame, predicted, keep in zip(frames, xy, confident):
+            points[frame] = np.where(keep, predicted, points.get(frame, np.nan))
+    labelled = set(plan.labels.row_places)  # the held-out ones must get no label at all
+    poses = [(f, xy) for f, xy in points.items() if f not in labelled and np.isfinite(xy).any()]
+    return from_normalized(
+        store, [*poses, *zip(run.labels.row_places, normalize(store, run.labels))]
+    )
+
+
+def _missing_share(run: Run, labels: Labels) -> Array:
+    """Return how often each keypoint (J,) is missing, also in the mirrored images."""
+    share = np.isnan(labels.xy[..., 0]).mean(axis=0)
+    mirrored = share[
+        flip_order(len(share), mirrored_pairs(run.cfg["data"].get("transforms")) or ())
+    ]
+    return np.asarray((share + mirrored) / 2)
+
+
+def _hidden_share(run: Run) -> Array:
+    """Return how often each keypoint (J,) is hidden in the labelled frames."""
+    checked = np.array((run.cfg["losses"].get("hidden") or {}).get("probabilities") or 1.0)
+    share: Array = _missing_share(run, run.labels) * checked
+    return share
+
+
+def hidden_probabilities(run: Run, labels: Labels) -> list[float]:
+    """Return how likely a keypoint without a pseudo-label is hidden, rather than just unclear."""
+    ratio = _hidden_share(run) / _missing_share(run, labels).clip(1e-6)
+    return [round(float(value), 3) for value in ratio.clip(max=1)]
