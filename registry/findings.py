@@ -1,0 +1,82 @@
+"""What a check has found, as data.
+
+A check returns findings. Code decides by their ``code`` and ``values``, never by their words.
+"""
+
+from __future__ import annotations
+
+import json
+import warnings
+from functools import partial
+from typing import Any, Literal, cast
+
+Severity = Literal["note", "warning", "error"]
+
+
+class Finding(str):
+    """The result of a check. As a string, it is its message, so it fits any list of notes.
+
+    Args:
+        code: names the kind of finding in ``snake_case``, and stays the same across releases.
+        template: the message, with fields for ``str.format``. Users' text belongs in the values.
+        severity: how much it matters.
+        values: what was measured, and where.
+
+    Example:
+        >>> finding = Finding("cut", "a new shot begins at frame {frame}", frame=11)
+        >>> finding.values["frame"], finding.line
+        (11, 'warning: a new shot begins at frame 11')
+    """
+
+    code: str
+    template: str
+    severity: Severity
+    values: dict[str, Any]
+
+    def __new__(
+        cls, code: str, template: str, /, severity: Severity = "warning", **values: Any
+    ) -> Finding:
+        finding = super().__new__(cls, format_message(template, values))
+        vars(finding).update(code=code, template=template, severity=severity, values=values)
+        return finding
+
+    def __reduce__(self) -> Any:
+        return partial(Finding, **self.values), (self.code, self.template, self.severity)
+
+    @property
+    def line(self) -> str:
+        """The message after its severity, for a terminal or a log."""
+        return f"{self.severity}: {self}"
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return ``code``, ``severity``, ``message`` and ``values`` as plain data, for JSON."""
+        values = json.loads(json.dumps(self.values, default=_to_plain), parse_constant=str)
+        return {
+            "code": self.code,
+            "severity": self.severity,
+            "message": str(self),
+            "values": values,
+        }
+
+
+class KeypointZooWarning(UserWarning):
+    """The class of the library's warnings, for ``warnings.filterwarnings``."""
+
+    @property
+    def finding(self) -> Finding:
+        """What was found."""
+        return cast(Finding, self.args[0])
+
+
+def format_message(template: str, values: dict[str, Any]) -> str:
+    """Return the words of a finding."""
+    return template.format(**values)
+
+
+def warn(finding: Finding, stacklevel: int = 1) -> None:
+    """Issue a finding as a Python warning; ``stacklevel`` counts from the caller."""
+    warnings.warn(KeypointZooWarning(finding), stacklevel=stacklevel + 1)
+
+
+def _to_plain(value: Any) -> Any:
+    return value.tolist() if hasattr(value, "tolist") else str(value)
