@@ -18,7 +18,6 @@ from components.training.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.training.gan_single_backward import critic_scores, frozen_call
 from components.wiring.connect_critics import connect_critics
 from components.wiring.connections import FEATURES, connect_detector, connect_rasterizer
-from registry._compat.members import accepts, find_method
 from registry.build import get_slots
 from registry.composition.published import lacks_training_parts
 from registry.composition.wiring import Wiring
@@ -33,6 +32,7 @@ from registry.contract import (
 )
 from registry.data.loader import RunCache
 from registry.field_checks import UNDECLARED
+from registry.optional_methods import accepts, find_method
 from registry.protocols import Critic, Prior
 from registry.roles import CRITICS
 

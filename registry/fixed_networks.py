@@ -6,10 +6,12 @@ A pretrained network that is trained to lower its own loss learns to ignore its 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Set
+from contextlib import nullcontext
 from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.overrides import TorchFunctionMode
 
 from registry.build import build, build_initialized
 from registry.errors import ConfigError
@@ -36,7 +38,7 @@ def freeze_evaluating_networks(losses: Mapping[str, nn.Module]) -> Iterator[str]
 
 
 def freeze_pretrained_networks(
-    losses: Mapping[str, nn.Module], nodes: Mapping[str, Any]
+    losses: Mapping[str, nn.Module], nodes: Mapping[str, Any], also_seeded: bool = False
 ) -> dict[str, list[nn.Parameter]]:
     """Freeze the networks of losses whose weights are given, and not drawn at random.
 
@@ -46,6 +48,7 @@ def freeze_pretrained_networks(
     Args:
         losses: by name.
         nodes: their configs, by name.
+        also_seeded: freeze the layers that a loss draws with a generator of its own too.
 
     Returns:
         The parameters that have been frozen, by a warning that names their network.
@@ -55,13 +58,21 @@ def freeze_pretrained_networks(
         path = f"losses.{name}"
         if not any(_is_trainable(network) for _, network in _iter_networks(losses[name])):
             continue
-        given, fixed = _find_given_parameters(node, path)
+        with nullcontext() if also_seeded else _DefaultGenerator():
+            given, fixed = _find_given_parameters(node, path)
         for key, network in _iter_networks(losses[name]):
             for inner, part in _iter_pretrained(network, key, given, fixed):
                 parameters = [p for p in part.parameters() if p.requires_grad]
                 part.requires_grad_(False)
                 frozen[_describe(path, inner)] = parameters
     return frozen
+
+
+class _DefaultGenerator(TorchFunctionMode):
+    """Draws all random numbers with torch's default generator, so that its seed changes them."""
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        return func(*args, **{k: v for k, v in (kwargs or {}).items() if k != "generator"})
 
 
 def _describe(path: str, key: str) -> str:

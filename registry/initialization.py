@@ -16,9 +16,9 @@ from mmengine.registry import WEIGHT_INITIALIZERS
 from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
-from registry._compat.members import accepts
 from registry.errors import ConfigError, format_error
 from registry.legacy_weights import legacy_files_in_mmengine
+from registry.optional_methods import accepts
 
 # Their networks initialise themselves, and a second call of init_weights erases pretrained weights.
 SELF_INITIALIZING = ("timm", "transformers")

@@ -11,17 +11,21 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import pkgutil
+import sys
 from pathlib import Path
 from typing import Any
 
 from mmengine.registry import Registry
 
 from registry import plugins
+from registry._compat.built_in_bases import is_built_in
 from registry._compat.import_paths import keep_old_names
-from registry._compat.members import LATER_DEFAULTS, uses_member
 from registry._compat.registered_classes import adapt_component
-from registry._compat.tables import COMPONENTS, RETIRED_COMPONENTS
+from registry._compat.tables import COMPONENTS, LATER_COMPONENTS, LATER_DEFAULTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
+from registry.findings import Finding
+
+NAME_TAKEN = "your '{name}' replaces the built-in one, also in shipped configs. Rename yours."
 
 
 def _check_components_package() -> None:
@@ -79,10 +83,11 @@ class Role(Registry):  # type: ignore[misc]
         """Return the registered name of a class, or None; nothing is imported."""
         if class_name in self.module_dict:
             return class_name
+        owners = [name for name, cls in self.module_dict.items() if cls.__name__ == class_name]
         for name in self.built_in():
             if name.partition("/")[2].replace("_", "") == class_name.replace("_", "").lower():
-                return name
-        owners = [name for name, cls in self.module_dict.items() if cls.__name__ == class_name]
+                others = [str(owner) for owner in owners if owner != name]
+                return others[0] if len(others) == 1 and name in LATER_COMPONENTS else name
         return str(owners[0]) if len(owners) == 1 else None
 
     def __contains__(self, key: str) -> bool:
@@ -143,7 +148,11 @@ class Role(Registry):  # type: ignore[misc]
         names = [module_name] if isinstance(module_name, str) else module_name or ()
         for name in names:
             module_path = f"components.{name.replace('/', '.')}"
-            if module.__module__ != module_path and name in self.built_in():
+            if module.__module__ != module_path and name in LATER_COMPONENTS:
+                importlib.import_module(module_path)  # later, it would find its name taken
+                force = force or is_built_in(self.get(name))
+                sys.stderr.write(f"{Finding('name_taken', NAME_TAKEN, name=name).line}\n")
+            elif module.__module__ != module_path and name in self.built_in():
                 raise ConfigError(
                     f"'{name}' cannot be registered by {module.__module__}: it is {module_path}."
                 )
@@ -151,10 +160,7 @@ class Role(Registry):  # type: ignore[misc]
         for name in names or [module.__name__]:
             adapt_component(name, module, self.get, self.name)
         for name, value in role_defaults(self.name).items():
-            if hasattr(module, name):
-                continue
-            # A default would hide the submodule or parameter that an older class calls so.
-            if name not in LATER_DEFAULTS or not uses_member(module, name):
+            if not hasattr(module, name) and (is_built_in(module) or name not in LATER_DEFAULTS):
                 setattr(module, name, value)
 
     @property

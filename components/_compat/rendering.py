@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from registry._compat.members import accepts, find_method
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
+from registry.optional_methods import accepts, find_method
 
 LAYER_NAMES = ("mask", "foreground", "background")
 ANIMATED = "animator.render"  # in the extra of a pose: what a pipeline's own animator has drawn

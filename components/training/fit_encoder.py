@@ -10,7 +10,6 @@ import torch
 from torch import Tensor, nn
 
 from components.data.store.training_masks import has_training_masks
-from registry._compat.members import call_optional, find_method
 from registry.contract import need
 from registry.data.loader import (
     RunCache,
@@ -23,6 +22,7 @@ from registry.data.loader import (
 )
 from registry.errors import ConfigError
 from registry.framing import unwrap_dataset
+from registry.optional_methods import call_optional, find_method
 from registry.roles import DATASETS, ENCODERS
 
 NUM_FIT_IMAGES = 128

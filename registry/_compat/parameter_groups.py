@@ -48,24 +48,6 @@ def _remove_once(groups: Groups, inherited: Groups, repeated: set[int]) -> Group
     return groups
 
 
-def thaw_trained_networks(state: Mapping[str, Any], module: Any) -> None:
-    """Let a resumed run go on training its losses' pretrained networks, if 0.7.0 began it so.
-
-    Args:
-        state: of the optimizer, from the checkpoint.
-        module: the run's ``TrainModule``, which has frozen them.
-    """
-    frozen = {p for parameters in getattr(module, "pretrained", {}).values() for p in parameters}
-    if not frozen:
-        return
-    groups = (group for group in state["param_groups"] if group.get("name") == "losses")
-    num_saved = sum(len(group["params"]) for group in groups)
-    num_trained = sum(parameter.requires_grad for parameter in module.losses.parameters())
-    if num_saved == num_trained + len(frozen):
-        for parameter in frozen:
-            parameter.requires_grad_(True)
-
-
 def fit_saved_groups(
     state: dict[str, Any], module: Any, groups: Sequence[Mapping[str, Any]]
 ) -> bool:

@@ -28,6 +28,16 @@ RETIRED_COMPONENTS: dict[str, str] = {
     "losses/mask_entropy": "components._compat.mask_entropy",
 }
 
+# Built-in components since 0.8.0. A user's class that has such a name keeps it.
+LATER_COMPONENTS = frozenset(
+    """compositors/coarse decoders/coarse decoders/sanchez detectors/auto detectors/features
+    detectors/motion detectors/sam2 encoders/coarse encoders/dve encoders/sanchez
+    transforms/center_weight""".split()  # noqa: SIM905
+)
+# Optional attributes that roles have gained after 0.5.0. Users' classes get no default for them,
+# as it would hide a submodule of that name, so read them with getattr and a default.
+LATER_DEFAULTS = frozenset({"differentiable", "hole", "in_precision", "prepare"})
+
 # Arguments of a registered name, or keys of the section "data", "train" or "evaluate".
 ARGUMENTS: dict[str, dict[str, str]] = {
     "bottlenecks/keypoint_rcnn": {"side": "input_size"},

@@ -8,13 +8,13 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from registry._compat.members import accepts, find_method
 from registry.build import resolve
 from registry.composition.completion import without_trace
 from registry.composition.landmark_count import describe_wrong_count
 from registry.composition.misfit import get_node
 from registry.composition.published import build_as_published, find_training_parts
 from registry.errors import ConfigError, format_error
+from registry.optional_methods import accepts, find_method
 from registry.typecheck import is_shipped
 
 # The methods through which parts learn from the training data before the first step.

@@ -120,9 +120,18 @@ class Wiring:
             if isinstance(port.channels, str) and out_channels:
                 self.draft.set(f"{path}.{port.channels}", out_channels)
         for key in find_parts(get_node(self.draft.cfg, path), path) if slot else (path,):
-            if derive := get_static_method(self.draft.get_class(key), "derive_arguments"):
-                for name, value in derive(self.sizes(key, out_channels)).items():
-                    self.draft.set(f"{key}.{name}", value)
+            for name, value in self._derive_arguments(key, out_channels).items():
+                self.draft.set(f"{key}.{name}", value)
+
+    def _derive_arguments(self, key: str, out_channels: int | None) -> dict[str, Any]:
+        cls = self.draft.get_class(key)
+        derive = get_static_method(cls, "derive_arguments")
+        try:
+            return dict(derive(self.sizes(key, out_channels))) if derive else {}
+        except KeyError:
+            if "derive_arguments" in vars(cls):
+                raise
+            return {}  # the rule of its base concerns an argument that this class fixes
 
     def sizes(self, key: str, out_channels: int | None = None) -> Sizes:
         """Return what is known about the place of the part with this key."""

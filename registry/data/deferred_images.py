@@ -7,7 +7,7 @@ to them. Equal keys mean equal pixels, within one process.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from functools import cached_property
 from typing import Any
 
@@ -17,6 +17,8 @@ from torch.utils._pytree import tree_map_only
 
 from registry.typecheck import is_shipped
 
+# Whose layers our parts hold. They get images only after our code has computed with them.
+LIBRARIES = ("torch.", "torchvision.", "timm.", "transformers.", "lpips.", "mmengine.")
 # What can be answered without pixels.
 METADATA = frozenset(
     {
@@ -85,9 +87,12 @@ class DeferredImages(Tensor):
         return func(*args, **kwargs)
 
 
-def can_defer(transforms: Sequence[Any]) -> bool:
-    """Return whether all transforms are built in; a user's may write into pixels through NumPy."""
-    return all(is_shipped(type(transform)) for transform in transforms)
+def can_defer(parts: Iterable[Any]) -> bool:
+    """Return whether none of a run's modules, transforms and hooks is a user's.
+
+    A user's code may write into an image from which another is still to be computed.
+    """
+    return all(is_shipped(cls) or cls.__module__.startswith(LIBRARIES) for cls in map(type, parts))
 
 
 def identify_images(images: Tensor) -> Sequence[Hashable]:

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from registry._compat.members import find_method
 from registry.contract import Batch, Outputs
 from registry.data.loader import sample_fixed
+from registry.optional_methods import find_method
 
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor, Metric

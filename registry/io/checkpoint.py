@@ -21,11 +21,11 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry._compat.members import accepts
 from registry.errors import ConfigError
 from registry.framing import FRAMING_KEY
 from registry.io.atomic import atomic_write
 from registry.legacy_weights import is_legacy_file
+from registry.optional_methods import accepts
 from registry.runtime import shell
 from registry.runtime.device import select_device
 

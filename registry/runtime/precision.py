@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 import torch
 from torch import Tensor, nn
 
-from registry._compat.members import call_optional, find_method
+from registry.optional_methods import call_optional, find_method
 from registry.runtime.device import fast_bfloat16
 from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.progress import write_line

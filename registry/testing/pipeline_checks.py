@@ -9,11 +9,11 @@ from typing import Any
 import torch
 
 from registry._compat.built_in_bases import find_later_fills, may_predate_base_pipeline
-from registry._compat.members import find_method
 from registry.build import build, get_slots
 from registry.composition.pipeline_checks import has_default_infer
 from registry.contract import Batch, CriticScores, Outputs, has_field
 from registry.field_checks import UNDECLARED
+from registry.optional_methods import find_method
 from registry.protocols import Critic, Prior
 from registry.testing.assertions import check_step, map_floats, require, tensors_equal
 

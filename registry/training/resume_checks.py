@@ -12,10 +12,11 @@ import torch
 
 from registry._compat.configs import translate_config
 from registry._compat.former_recipe import FORMERLY_IGNORED, as_stored
-from registry._compat.parameter_groups import fit_saved_groups, thaw_trained_networks
+from registry._compat.parameter_groups import fit_saved_groups
 from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
+from registry.fixed_networks import freeze_pretrained_networks
 from registry.io import checkpoint
 from registry.training.optim.lr_schedule import lr_factor
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
@@ -154,7 +155,7 @@ def check_optimizer_state(
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.
     """
-    thaw_trained_networks(state, pipeline)
+    _freeze_as_saved(pipeline, state, cfg.get("losses") or {})
     groups = build_optimizer(
         pipeline, settings, runner_settings(cfg).get("optim_wrapper")
     ).param_groups
@@ -170,3 +171,18 @@ def check_optimizer_state(
         names = ("momentum",) if settings.muon and parameter.ndim == 4 else checkpoint.ADAM_MOMENTS
         expected = {**dict.fromkeys(names, parameter), "step": torch.tensor(0.0)}
         checkpoint.check_state_dict(moments, expected, f"{file}, optimizer, parameter {index}")
+
+
+def _freeze_as_saved(module: Any, state: Mapping[str, Any], nodes: Mapping[str, Any]) -> None:
+    """Train those networks of the losses that the saved optimizer trained; releases differ."""
+    if not hasattr(module, "pretrained"):  # a pipeline alone
+        return
+    frozen = {p for parameters in module.pretrained.values() for p in parameters}
+    groups = (group for group in state["param_groups"] if group.get("name") == "losses")
+    num_saved = sum(len(group["params"]) for group in groups)
+    num_trained = sum(parameter.requires_grad for parameter in module.losses.parameters())
+    if num_saved == num_trained + len(frozen):
+        for parameter in frozen:
+            parameter.requires_grad_(True)
+    elif num_saved < num_trained:
+        freeze_pretrained_networks(module.losses, nodes, also_seeded=True)

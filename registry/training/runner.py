@@ -259,7 +259,8 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
     # images that are augmented anew every time would only fill the disk
     cache = job.feature_cache if job.data.views else None
     is_cached = bool(cache and cache.stores(device)) and not settings.compile
-    job.module.defers_pixels = is_cached and deferred_images.can_defer(job.module.transforms)
+    parts = (*job.module.modules(), *job.module.transforms, *hooks)
+    job.module.defers_pixels = is_cached and deferred_images.can_defer(parts)
     cleanup.enter_context(job.feature_cache.keep_in_memory(memory_budget() if cache else 0))
     with use_feature_cache(cache):
         fill_feature_cache(job, rank, world_size)

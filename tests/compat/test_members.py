@@ -41,8 +41,8 @@ List a moved or renamed class in _compat/moved.py, and one that nothing stores i
 NAME_ADVICE = """
 A user's class may have had these names before the library gave them a meaning. Begin the name with
 an underscore, or check a member's type before using it, and never overwrite it. For a method, use
-find_method or call_optional from registry/_compat/members.py. List a new optional attribute of a
-protocol in LATER_DEFAULTS there, and read it with getattr."""
+find_method or call_optional from registry/optional_methods.py. List a new optional attribute of a
+protocol in LATER_DEFAULTS of registry/_compat/tables.py, and read it with getattr."""
 
 
 def is_restored(cls, name):

@@ -189,14 +189,20 @@ def test_prepare_is_called_if_it_takes_a_cache(parameters, is_called):
     assert len(prepare(f"def prepare(self, {parameters}): self.calls += (1,)").calls) == is_called
 
 
-def test_a_prepare_that_its_class_calls_is_left_to_it():
+def test_a_prepare_that_its_class_calls_is_left_to_it(capsys):
     source = "def __init__(self): self.prepare(7)\n def prepare(self, n): self.calls += (n,)"
     assert prepare(source).calls == (7,)
+    assert "Own.prepare(n) is not called" in capsys.readouterr().err
+
+
+def test_a_hook_is_called_although_its_class_calls_it_too():
+    source = "def again(self): self.prepare(0)\n def prepare(self, cache): self.calls += (1,)"
+    assert prepare(source).calls == (1,)
 
 
 def test_a_prepare_that_fails_is_an_error_only_if_it_asks_for_the_cache():
-    with pytest.warns(UserWarning, match=r"Own.prepare\(image\).*rename it"):
-        prepare("def prepare(self, image): return image / 255")
+    with pytest.warns(UserWarning, match=r"Own.prepare\(run\).*rename it"):
+        prepare("def prepare(self, run): return run / 255")
     with pytest.raises(TypeError):
         prepare("def prepare(self, cache): return cache / 255")
 

@@ -183,7 +183,6 @@ class Program:
         def built(part, members):
             self._parts.append((role, part, {*dir(base), *vars(part), "conv"}, members))
 
-        # Source code, since the library tells from a class's code which names it uses.
         lines = ["def __init__(self, image_size=None):", "base.__init__(self)", "members = {}"]
         scope = {"base": base, "built": built, "nn": nn, "__name__": __name__}
         body = {"__getattr__": missing, "__module__": __name__}

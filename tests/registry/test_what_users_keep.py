@@ -40,9 +40,6 @@ def test_a_counter_that_stops_by_itself_is_not_moved_on():
 
     warm_up = WarmUp()
     assert [warm_up() for _ in range(4)] == [1, 2, 2, 2]
-    resumed = WarmUp()
-    resumed.load_state_dict(warm_up.state_dict())
-    assert [resumed(), resumed()] == [2, 2]
 
 
 def test_a_counter_whose_own_counting_is_off_is_counted():

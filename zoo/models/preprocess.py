@@ -94,7 +94,7 @@ class Preprocess:
     square: bool = False
     background: Colour | str | None = None
     finder: Mapping[str, Any] | None = field(default=None, hash=False)
-    _warned: set[str] = field(default_factory=set, init=False, repr=False, compare=False)
+    _warned: set[str] = field(default_factory=set, repr=False, compare=False)
 
     @classmethod
     def from_record(cls, record: Mapping[str, Any]) -> Preprocess | None:
@@ -164,15 +164,22 @@ class Preprocess:
         Raises:
             ValueError: the model's crop goes beyond such an image.
         """
-        if self.crop is not None and self.frame_size and self.frame_size != size:
+        crop = None if self._is_cropped(size) else self.crop
+        if crop is not None and self.frame_size and self.frame_size != size:
             self._warn_once(
                 f"the model's crop {self.crop} was chosen for frames of {self.frame_size[0]} x "
                 f"{self.frame_size[1]} pixels, and may miss the subject in these of {size[0]} x "
                 f"{size[1]}. Resize them to that size."
             )
-        check_crop(self.crop, size, "the model's preprocess.crop")
+        check_crop(crop, size, "the model's preprocess.crop")
         aspect = 1.0 if self.square else aspect_of(self.image_size)
-        return source_window(size, self.fit, self.crop, aspect)
+        return source_window(size, self.fit, crop, aspect)
+
+    def _is_cropped(self, size: tuple[int, int]) -> bool:
+        """Return whether an image cannot hold the crop, and has its size or that of the model."""
+        left, top, width, height = self.crop or (0, 0, 0, 0)
+        is_too_small = left + width > size[0] or top + height > size[1]
+        return is_too_small and size in ((width, height), as_pair(self.image_size)[::-1])
 
     def to_batch(self, images: Images | PreprocessedImages | Tensor) -> Tensor:
         """Convert anything that :meth:`zoo.Model.predict` accepts to a batch of this size.
