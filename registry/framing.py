@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from registry.roles import DATASETS
 from registry.typecheck import is_shipped
 
 Framing = dict[str, Any]
@@ -16,6 +17,7 @@ Framing = dict[str, Any]
 FRAMING_KEY = "preprocess"  # of a checkpoint
 WHITE = (255, 255, 255)  # behind transparent pixels, unless a model has learned otherwise
 STORED = "stored"  # as a background: the colours that a file holds under its transparent pixels
+FIT_MODES = ("stretch", "pad", "crop")
 GEOMETRY_KEYS = ("fit", "crop", "frame_size", "padding", "square")
 SCORED_SPLITS = ("fit", "val", "test")
 
@@ -23,15 +25,24 @@ SCORED_SPLITS = ("fit", "val", "test")
 def stated_framing(cfg: Mapping[str, Any]) -> Framing:
     """Return ``fit`` and ``crop`` as a config states them for its training set, or its test set."""
     data = cfg.get("data", {})
-    return stated_options(data.get("train")) or stated_options(data.get("test"))
+    stated = stated_options(data.get("train"))
+    # in a user's class, what only the training set has may be an augmentation
+    is_binding = not data.get("test") or is_built_in_dataset(data.get("train"))
+    return stated if stated and is_binding else stated_options(data.get("test"))
+
+
+def is_built_in_dataset(node: Mapping[str, Any] | None) -> bool:
+    """Return whether one of our classes reads the frames of a dataset's config."""
+    return unwrap_node(node).get("type") in (*DATASETS.built_in(), "datasets/video_folder")
 
 
 def stated_options(node: Mapping[str, Any] | None) -> Framing:
-    """Return ``fit`` and ``crop`` of the config of one dataset, as far as it has them."""
+    """Return ``fit`` and ``crop`` of the config of one dataset, if they have our meaning."""
     node = unwrap_node(node)
-    options = {"fit": node["fit"]} if node.get("fit") is not None else {}
-    if isinstance(node.get("crop"), (list, tuple)):  # a word, such as "square", needs annotations
-        options["crop"] = list(node["crop"])
+    options = {"fit": node["fit"]} if node.get("fit") in FIT_MODES else {}
+    match node.get("crop"):
+        case [int(), int(), int(width), int(height)] if min(width, height) > 0:
+            options["crop"] = list(node["crop"])
     return options
 
 

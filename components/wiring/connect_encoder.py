@@ -9,6 +9,9 @@ from typing import Any
 
 from components._compat.on_backbone import on_backbone
 from registry.composition.draft import REQUIRED
+from registry.composition.inferences import (
+    inference,
+)
 from registry.composition.misfit import find_parts, get_node
 from registry.composition.wiring import Wiring, count_channels
 from registry.contract import Encoding, as_encoding, need
@@ -158,6 +161,7 @@ def _wrap(wiring: Wiring, head: dict[str, Any], slot: str = "encoder") -> None:
 
     draft.written = set(map(moved, draft.written or ()))
     draft.new = set(map(moved, draft.new))
-    draft.notes = list(map(moved, draft.notes))
-    sizes = ", ".join(f"{name}={value}" for name, value in head.items() if isinstance(value, int))
-    draft.notes.append(f"{key}: {head['type']} is put on {inner['type']}, with {sizes}")
+    draft.inferences = [{**row, "key": moved(row["key"])} for row in draft.inferences]
+    sizes = [f"{name}={value}" for name, value in head.items() if isinstance(value, int)]
+    added = inference("head", key, head=head["type"], part=inner["type"], settings=sizes)
+    draft.inferences.append(added)

@@ -1,32 +1,34 @@
 """Let a run keep the settings that it began with, where 0.8.0 has corrected a paper's config.
 
-A run stores neither its release nor the name of its config. So it is recognized by a part of its
-method, and by lacking an argument that the correction added. A package only names its config, so
-the former files are kept where the model has changed.
+Such a run stores no name of its config. So it is recognized by the parts of its method, and by
+lacking an argument that the correction added. A package only names its config, so the former files
+are kept where the model has changed.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from registry._compat.configs import translate_config
+from registry.composition.inferences import (
+    add_inferences,
+    inference,
+)
+from registry.composition.misfit import get_node
+from registry.config.edits import walk
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.options import rescale_lr_schedule
 from registry.errors import ConfigError
 
-MESSAGE = (
-    "this run began before its config was corrected, and keeps its settings; for the corrected "
-    "ones, train in a new folder"
-)
 VARIABLES = ("image_size", "num_landmarks", "width", "descriptor")  # corrected values follow these
 CROPS = tuple(f"data.{split}.face_box" for split in ("train", "fit", "test"))
 SIZES = ("image_size", *(key.replace("face_box", "image_size") for key in CROPS))
 UNCORRECTED_DIR = SHIPPED_CONFIG_DIR / "_uncorrected"
 DVE_OPTIMIZER = {"type": "Adam", "amsgrad": True}
+MIN_SHARED_PARTS = 0.5  # of a shipped config's, for another to count as its ablation
 ABSENT = object()
 
 
@@ -35,13 +37,11 @@ class Correction(NamedTuple):
 
     Attributes:
         configs: their names.
-        part: the key and the type of a component that they had before too.
         added: the keys that they gained.
         changed: the other keys with a new value.
     """
 
     configs: tuple[str, ...]
-    part: tuple[str, str]
     added: tuple[str, ...]
     changed: tuple[str, ...] = ()
 
@@ -49,7 +49,6 @@ class Correction(NamedTuple):
 CORRECTIONS = (
     Correction(
         ("sanchez_celeba",),
-        ("model.encoder", "encoders/adapted"),
         ("model.encoder.num_maps", "model.encoder.core_maps"),
         (
             *("num_landmarks", "core_landmarks", "face"),
@@ -65,7 +64,6 @@ CORRECTIONS = (
     ),
     Correction(
         ("dve_celeba",),
-        ("losses.exchange", "losses/vector_exchange"),
         ("model.bottleneck.scale", "optim_wrapper"),
         ("face", "model.encoder.type", "data.transforms", *CROPS, *SIZES),
     ),
@@ -74,12 +72,10 @@ CORRECTIONS = (
             *("lorenz_bbc", "lorenz_cathead", "lorenz_celeba", "lorenz_deepfashion"),
             *("lorenz_h36m", "lorenz_puppets", "lorenz_video"),
         ),
-        ("data.transforms.0.driving_warp", "warps/tps_solved"),
         ("data.transforms.0.source_warp.scale", "data.transforms.0.driving_warp.scale"),
     ),
     Correction(
         ("zhang_celeba", "zhang_h36m", "zhang_puppets"),
-        ("losses.likelihood", "losses/likelihood"),
         tuple(
             f"data.transforms.0.{key}"
             for key in ("brightness", "contrast", "saturation", "hue", "pair")
@@ -87,28 +83,44 @@ CORRECTIONS = (
     ),
     Correction(
         ("autolink_celeba", "autolink_deepfashion", "autolink_h36m", "autolink_taichi"),
-        ("model.encoder", "encoders/autolink"),
         ("model.encoder.init",),
         ("model.rasterizer.thickness",),
     ),
     Correction(
         ("thewlis_celeba",),
-        ("losses.diversity", "losses/diversity"),
         ("losses.diversity.both_views",),
     ),
     Correction(
         ("mraa_taichi", "mraa_vox"),
-        ("model.motion", "motions/dense_motion"),
         ("model.motion.draw_regions", "model.decoder.skips"),
         ("model.decoder.blend", "model.encoder.padding"),
     ),
 )
 
 
+def find_uncorrected(file: Path) -> Path | None:
+    """Return the former file of a shipped config whose model was corrected."""
+    former = UNCORRECTED_DIR / file.name
+    is_shipped = file.parent.resolve() == SHIPPED_CONFIG_DIR.resolve()
+    return former if is_shipped and former.is_file() else None
+
+
+def resolve_or_uncorrected(resolve: Callable[[Any], dict[str, Any]], source: Any) -> dict[str, Any]:
+    """Resolve a config; take its former file if the options name what the correction removed."""
+    try:
+        return resolve(source)
+    except ConfigError as error:
+        if isinstance(source, Path) and (former := find_uncorrected(source)):
+            with suppress(ConfigError):
+                cfg = resolve(former)
+                add_inferences(cfg, [inference("uncorrected", "model", error=str(error))])
+                return cfg
+        raise
+
+
 def config_of_model(file: Path, model: Mapping[str, Any]) -> Path:
     """Return a config's file, or the former one if a model has nothing of the correction."""
-    former = UNCORRECTED_DIR / file.name
-    if not former.is_file() or file.parent.resolve() != SHIPPED_CONFIG_DIR.resolve():
+    if (former := find_uncorrected(file)) is None:
         return file
     correction = next(each for each in CORRECTIONS if file.stem in each.configs)
     keys = [*correction.added, *(key for key in correction.changed if key.endswith(".type"))]
@@ -116,22 +128,12 @@ def config_of_model(file: Path, model: Mapping[str, Any]) -> Path:
     return file if any(_get({"model": model}, k) == _get(shipped, k) for k in keys) else former
 
 
-def find_corrections(cfg: Mapping[str, Any]) -> list[Correction]:
-    """Return the corrections that a config may have inherited."""
-    return [
-        each
-        for each in CORRECTIONS
-        if _get(cfg, f"{each.part[0]}.type") == each.part[1]
-        and any(_get(cfg, key) is not ABSENT for key in each.added)
-    ]
-
-
 def allow_muon(cfg: dict[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
     """Return a config without the optimizer that DVE has gained, if the user asks for Muon."""
     muon = options.get("train.muon", _get(cfg, "train.muon"))
     if muon is ABSENT or not muon or _get(cfg, "optim_wrapper.optimizer") != DVE_OPTIMIZER:
         return cfg
-    if not any("optim_wrapper" in each.added for each in find_corrections(cfg)):
+    if _get(cfg, "losses.exchange.type") != "losses/vector_exchange":
         return cfg
     return {key: value for key, value in cfg.items() if key != "optim_wrapper"}
 
@@ -144,36 +146,55 @@ def without_corrections(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Ma
     Args:
         cfg, stored: resolved configs of the command and of the run.
     """
-    for correction in find_corrections(cfg):
-        with suppress(ConfigError, TypeError, LookupError, AttributeError):  # a damaged config
-            cfg = _undo(correction, cfg, translate_config(stored))
+    for correction in CORRECTIONS:
+        cfg = _undo(correction, cfg, stored)
     return cfg
 
 
 def _undo(
     correction: Correction, cfg: Mapping[str, Any], stored: Mapping[str, Any]
 ) -> Mapping[str, Any]:
-    lacking = {key for key in correction.added if _get(stored, key) is ABSENT}
-    if all(_get(cfg, key) is ABSENT for key in lacking):
-        return cfg
     given = json.loads(json.dumps(cfg))
+    keys = [k for k in (*correction.added, *correction.changed) if _get(given, k) is not ABSENT]
+    signs = {key for key in keys if _shows_former(correction, key, given, stored)}
+    if not signs:
+        return cfg
+    if "optim_wrapper" in signs:  # the optimizer that was added has taken these options
+        optimizer = given["optim_wrapper"].get("optimizer", {})
+        given["train"] |= {k: optimizer.pop(k) for k in ("betas", "weight_decay") if k in optimizer}
     shipped = [each for name in correction.configs for each in _read_shipped(name, given, stored)]
-    untouched = [
-        key
-        for key in (*correction.added, *correction.changed)
-        if _get(given, key) is not ABSENT
-        and any(_get(given, key) == _get(each, key) for each in shipped)
-    ]
-    if lacking.isdisjoint(untouched):
+    bases = [each for each in shipped if _is_ablation(given, each)]
+    untouched = [key for key in keys if any(_get(given, key) == _get(b, key) for b in bases)]
+    if signs.isdisjoint(untouched):
         return cfg
     for key in untouched:
-        path, _, name = key.rpartition(".")
-        node = _get(given, path)
-        if (value := _get(stored, key)) is ABSENT:
-            del node[name]
-        else:
-            node[name] = value
+        _restore(given, stored, key)
     return dict(given)
+
+
+def _shows_former(correction: Correction, key: str, given: Any, stored: Any) -> bool:
+    """Return whether a run lacks an added key, or its model has the value of a former file."""
+    value = _get(stored, key)
+    if key in correction.added:
+        return value is ABSENT
+    if not key.startswith("model.") or value == _get(given, key):
+        return False
+    files = (UNCORRECTED_DIR / f"{name}.py" for name in correction.configs)
+    return any(value == _get(read_config(file, {}), key) for file in files)
+
+
+def _is_ablation(cfg: Mapping[str, Any], base: Mapping[str, Any]) -> bool:
+    method = {"model": base["model"], "losses": base["losses"]}
+    shared = [_get(cfg, key) == name for key, name in walk(method) if key.endswith(".type")]
+    return bool(sum(shared) >= MIN_SHARED_PARTS * len(shared))
+
+
+def _restore(cfg: dict[str, Any], stored: Mapping[str, Any], key: str) -> None:
+    path, _, name = key.rpartition(".")
+    node = _get(cfg, path) if path else cfg
+    node[name] = _get(stored, key)
+    if node[name] is ABSENT:
+        del node[name]
 
 
 def _read_shipped(name: str, given: Mapping[str, Any], stored: Mapping[str, Any]) -> list[Any]:
@@ -187,9 +208,4 @@ def _read_shipped(name: str, given: Mapping[str, Any], stored: Mapping[str, Any]
 
 
 def _get(node: Any, key: str) -> Any:
-    """Return the value at a dotted key, which may index lists, or ``ABSENT``."""
-    for name in filter(None, key.split(".")):
-        if isinstance(node, (list, tuple)):
-            node = {str(index): item for index, item in enumerate(node)}
-        node = node.get(name, ABSENT) if isinstance(node, Mapping) else ABSENT
-    return node
+    return get_node(node, key, ABSENT)

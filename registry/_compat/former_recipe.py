@@ -1,38 +1,27 @@
-"""Resume runs that began with an earlier version of a shipped config, or start one offline.
+"""The earlier versions of two shipped configs, with which their runs resume.
 
-Some had a random VGG in their loss, and so needed no download. ``keypointgan_puppets`` lacked
-``losses/frame_difference`` and had another critic. Later it had another weight in that loss,
-and both it and its regressor had longer schedules.
+``keypointgan_puppets`` lacked ``losses/frame_difference`` and had another critic. Later it had
+another weight in that loss, and both it and its regressor had longer schedules.
 ``discovery_frames`` had no second view, and used more frames.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Mapping
 from copy import deepcopy
 from functools import reduce
 from operator import getitem
-from pathlib import Path
 from typing import Any
 
-from mmengine.dist import all_gather_object
-
-from registry._compat import corrected_recipes, stored_sizes, stored_skeleton
-from registry._compat.configs import former_losses, translate_config, with_stored_losses
+from registry._compat.configs import translate_config
 from registry._compat.tables import REGRESSOR_TRAIN
 from registry.config.files import SHIPPED_CONFIG_DIR
 from registry.config.init_from import flatten
 from registry.config.loader import load_config
 from registry.config.options import rescale_lr_schedule
-from registry.config.runner_keys import runner_settings
-from registry.io import checkpoint
-from registry.io.downloads import MissingWeightsError, hub_file
 
 ADDED_LOSS = "frame_difference"
-# These took effect in 0.5.0, whose checkpoints are the first with an item "hooks".
-FORMERLY_IGNORED = ("param_scheduler", "custom_hooks")
 MOVING_WEIGHT = f"losses.{ADDED_LOSS}.moving_weight"
 ITERATIONS = "train.iterations"
 SCHEDULE = "train.lr_factors"
@@ -52,107 +41,6 @@ REGRESSOR_WITHOUT_MUON: Retuning = {
 }
 # These tell the release of a run; the others may match by chance.
 DISTINCTIVE_KEYS = (MUON, SCHEDULE, MOVING_WEIGHT)
-RESNET_REPO = "timm/resnet18.a1_in1k"
-OFFLINE_MESSAGE = (
-    "losses: ResNet-18 is not cached and cannot be downloaded, so the loss uses random filters; "
-    "for its pretrained ones, connect once and train in a new folder"
-)
-
-
-def replaces_random_vgg(node: Any) -> bool:
-    """Return whether a loss has the ResNet-18 that a shipped config took in place of its VGG."""
-    is_resnet = isinstance(node, Mapping) and node.get("weights") == f"hf:{RESNET_REPO}"
-    return is_resnet and former_losses({"losses": {"loss": node}}) is not None
-
-
-def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return ``cfg`` or, if its ResNet-18 is unavailable, a copy with the former random VGG.
-
-    The caller must then show `OFFLINE_MESSAGE`. All processes of a job get the same answer.
-    """
-    losses = cfg.get("losses") or {}
-    replaced = {key: node for key, node in losses.items() if replaces_random_vgg(node)}
-    if not replaced:
-        return cfg
-    file = None
-    with suppress(MissingWeightsError):
-        file = hub_file(RESNET_REPO, None, "model.safetensors")
-    if all(all_gather_object(file is not None)):
-        return cfg
-    return {**cfg, "losses": {**losses, **(former_losses({"losses": replaced}) or {})}}
-
-
-def config_to_resume(
-    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
-) -> Mapping[str, Any]:
-    """Return the config with which a checkpoint continues, and say so if that is not ``cfg``."""
-    cfg = _without_formerly_ignored(cfg, file, say)
-    if stored_skeleton.takes_skeleton_from_prior(cfg):
-        cfg = _restore(
-            cfg, file, stored_skeleton.with_stored_skeleton, stored_skeleton.MESSAGE, say
-        )
-    if corrected_recipes.find_corrections(cfg):
-        cfg = _restore(
-            cfg, file, corrected_recipes.without_corrections, corrected_recipes.MESSAGE, say
-        )
-    if (resized := stored_sizes.with_sizes_of_run(cfg, file.parent)) is not cfg:
-        say(stored_sizes.MESSAGE)
-        cfg = resized
-    if former_losses(cfg):
-        restore, message = (
-            with_stored_losses,
-            "losses: this run began with a random VGG, and keeps it",
-        )
-    elif _may_be_on_puppets(cfg) or _has_second_view(cfg):
-        restore = without_second_view if _has_second_view(cfg) else with_stored_recipe
-        message = "this run began with an earlier version of its config, and keeps those settings"
-    else:  # other checkpoints, which may be large, are not read twice
-        return cfg
-    state, former = checkpoint.load(file), cfg
-    # check_resumable reports a config that cannot be read
-    with suppress(TypeError, ValueError, LookupError, AttributeError, RecursionError):
-        former = restore(cfg, json.loads(state["config"]))
-    if former is not cfg:
-        say(message)
-    return former
-
-
-def _restore(
-    cfg: Mapping[str, Any],
-    file: Path,
-    restore: Callable[[Mapping[str, Any], Mapping[str, Any]], Mapping[str, Any]],
-    message: str,
-    say: Callable[[str], None],
-) -> Mapping[str, Any]:
-    """Take settings from a checkpoint's config, and say ``message`` if that changes any."""
-    state, former = checkpoint.load(file), cfg
-    with suppress(TypeError, ValueError, LookupError, RecursionError):  # left to check_resumable
-        former = restore(cfg, json.loads(state["config"]))
-    if former is not cfg:
-        say(message)
-    return former
-
-
-def _without_formerly_ignored(
-    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
-) -> Mapping[str, Any]:
-    """Remove mmengine's keys from the config of a run that had them when they had no effect."""
-    keys = [key for key in FORMERLY_IGNORED if key in runner_settings(cfg)]
-    if not keys or "hooks" in (state := checkpoint.load(file)):
-        return cfg
-    stored = json.loads(state.get("config", "{}"))
-    ignored = [key for key in keys if stored.get(key) == cfg[key]]
-    for key in ignored:
-        say(f"{key}: this run began when that key had no effect, and goes on without it")
-    return {key: value for key, value in cfg.items() if key not in ignored}
-
-
-def as_stored(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return a config as it was when a stored run began, if it is comparable; else ``cfg``."""
-    cfg = stored_skeleton.with_stored_skeleton(cfg, stored)
-    cfg = corrected_recipes.without_corrections(cfg, stored)
-    cfg = without_second_view(with_stored_losses(cfg, stored), stored)
-    return _with_former_settings(stored_sizes.with_stored_sizes(cfg, stored), stored)
 
 
 def _may_be_on_puppets(cfg: Mapping[str, Any]) -> bool:
@@ -167,7 +55,7 @@ def _is_regressor(cfg: Mapping[str, Any]) -> bool:
     return bool((cfg.get("model") or {}).get("type") == "pipelines/pose_autoencoder")
 
 
-def _with_former_settings(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
+def with_former_settings(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return ``cfg`` with each former setting that the run has and no option has changed."""
     if not _may_be_on_puppets(cfg):
         return cfg
@@ -253,12 +141,14 @@ def with_stored_recipe(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Map
     Args:
         cfg, stored: resolved configs of the command and of its checkpoint.
     """
+    if not _may_be_on_puppets(cfg):
+        return cfg
     stored = translate_config(stored)
     shipped = load_config(SHIPPED_CONFIG_DIR / "keypointgan_puppets.py")
     same_parts = stored["model"].keys() == cfg["model"].keys() == shipped["model"].keys()
     same_losses = stored["losses"].keys() == cfg["losses"].keys() - {ADDED_LOSS}
     if not (same_parts and same_losses and ADDED_LOSS in cfg["losses"]):
-        return _with_former_settings(cfg, stored)
+        return with_former_settings(cfg, stored)
     keys = ("critic_width", "model", "losses", "train")
     return {**cfg, **{key: _merge(cfg[key], shipped[key], stored[key]) for key in keys}}
 

@@ -105,6 +105,7 @@ MOVED_MODULES = {
     "registry.checkpoint": "registry.io.checkpoint",
     "registry.checks": "registry.testing.checks",
     "registry.claim": "registry.io.locks",
+    "registry.composition.failure_notes": "registry.composition.inferences",
     "registry.config": "registry.config.loader",
     "registry.data_file": "registry.config.data_override",
     "registry.docs": "registry.docstrings",

@@ -3,42 +3,30 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
-from registry._compat.stored_sizes import with_stored_sizes
+from registry._compat.old_records import read_inferences
+from registry._compat.stored_sizes import with_stored_inferences, with_stored_sizes
 from registry.composition.misfit import get_node
-from registry.config.swaps import NOTES_KEY, get_notes
-
-MESSAGE = "data.prior: this run began with other names, sides or limbs, and keeps them"
-NAMES_NOTE = "keypoints of data.prior: "
-EDGES_NOTE = re.compile(r"(model[\w.]*)\.edges: ")
-
-
-def takes_skeleton_from_prior(cfg: Mapping[str, Any]) -> bool:
-    """Return whether a resolved config had ``keypoint_names = "prior"``."""
-    return any(note.startswith(NAMES_NOTE) for note in get_notes(cfg))
 
 
 def with_stored_skeleton(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return ``cfg`` with what a run has taken from the same prior, or else unchanged."""
-    with suppress(TypeError, LookupError, AttributeError):
-        if not (takes_skeleton_from_prior(cfg) and takes_skeleton_from_prior(stored)):
-            return cfg
-        given, restored, stored = json.loads(json.dumps([cfg, cfg, stored]))
-        if not _has_same_keypoints(given, stored):
-            return cfg
-        restored |= {key: stored[key] for key in ("keypoint_names", "flip_pairs")}
-        if given["data"]["prior"].get("skeleton") in (None, "auto"):  # a file may have been edited
-            for path in _find_other_edges(given, stored) & _find_other_edges(stored, given):
-                get_node(restored, path)["edges"] = get_node(stored, path)["edges"]
-        for new, old in zip(*(each["data"].get("transforms", ()) for each in (restored, stored))):
-            if _has_sides_of(new, given) and _has_sides_of(old, stored):
-                new["flip_pairs"] = old["flip_pairs"]
-        if restored != given:
-            return {**with_stored_sizes(restored, stored), NOTES_KEY: get_notes(stored)}
+    if not all(read_inferences(each, "prior_keypoints") for each in (cfg, stored)):
+        return cfg
+    given, restored, stored = json.loads(json.dumps([cfg, cfg, stored]))
+    if not _has_same_keypoints(given, stored):
+        return cfg
+    restored |= {key: stored[key] for key in ("keypoint_names", "flip_pairs")}
+    if given["data"]["prior"].get("skeleton") in (None, "auto"):  # a file may have been edited
+        for path in _find_other_edges(given, stored) & _find_other_edges(stored, given):
+            get_node(restored, path)["edges"] = get_node(stored, path)["edges"]
+    for new, old in zip(*(each["data"].get("transforms", ()) for each in (restored, stored))):
+        if _has_sides_of(new, given) and _has_sides_of(old, stored):
+            new["flip_pairs"] = old["flip_pairs"]
+    if restored != given:
+        return with_stored_inferences(with_stored_sizes(restored, stored), stored)
     return cfg
 
 
@@ -52,8 +40,8 @@ def _has_same_keypoints(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> bo
 
 def _find_other_edges(cfg: Mapping[str, Any], other: Mapping[str, Any]) -> set[str]:
     """Return the parts to which the prior has given limbs that it has not given in ``other``."""
-    notes = set(get_notes(cfg)) - set(get_notes(other))
-    return {match[1] for note in notes if (match := EDGES_NOTE.match(note))}
+    theirs = read_inferences(other, "prior_edges")
+    return {row["key"] for row in read_inferences(cfg, "prior_edges") if row not in theirs}
 
 
 def _has_sides_of(transform: Mapping[str, Any], cfg: Mapping[str, Any]) -> bool:

@@ -90,6 +90,14 @@ ARGUMENTS: dict[str, dict[str, str]] = {
     "transforms/tps_pair": {"source_transform": "source_warp", "driving_transform": "driving_warp"},
 }
 
+# Component -> its argument that a swap gave another value in 0.7.0 than in 0.8.0. It changes what
+# weights compute, but not their shapes.
+UNSTABLE_ARGUMENTS = {
+    "decoders/imm": "white_level",
+    "rasterizers/edge_graph": "stride",
+    "rasterizers/shares": "stride",
+}
+
 # Top-level variables of configs.
 VARIABLES: dict[str, str] = {"given": "context"}
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -10,7 +10,9 @@ from weakref import WeakKeyDictionary
 from registry.build import find_role
 from registry.composition.completion import connect, make_draft, run_model, without_trace
 from registry.composition.draft import REQUIRED, Draft
-from registry.composition.failure_notes import get_replaced_part
+from registry.composition.inferences import (
+    get_inferences,
+)
 from registry.composition.misfit import MisfitError, find_parts, get_node
 from registry.errors import ConfigError, format_error
 from registry.image_size import ImageSize
@@ -99,24 +101,21 @@ def find_misfit(
 
 
 def with_suggestions(
-    error: ConfigError,
-    paths: list[str],
-    cfg: Mapping[str, Any],
-    image_size: ImageSize,
-    notes: Sequence[str] = (),
+    error: ConfigError, paths: list[str], cfg: Mapping[str, Any], image_size: ImageSize
 ) -> ConfigError:
     """Return an error that goes on to name some parts that fit each of these slots.
 
-    The config's ``notes`` tell which part a slot had before, which alone would be no advice.
+    The config's inferences tell which part a slot had before, which alone would be no advice.
     """
     sentences = [str(error)]
+    former = {row["key"]: row["part"] for row in get_inferences(cfg, "replaced")}
     for path in paths:
         if path.startswith("losses."):
             sentences.append(f"Without {path}, it may fit.")
         elif path != "model":
             write_status(f"{paths[0]} does not fit; trying other parts as {path} ...")
             tried = try_alternatives(cfg, path, image_size)
-            replaced = get_replaced_part(notes, path)
+            replaced = former.get(path, "")
             if names := _suggest(tried, replaced):
                 sentences.append(f"These fit as {path}: {', '.join(names)}.")
             elif replaced:

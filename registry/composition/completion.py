@@ -61,7 +61,7 @@ def _copy_nodes(node: Any) -> Any:
 
 
 def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
-    """Return a draft with its sizes worked out; its ``notes`` say what has changed.
+    """Return a draft with its sizes worked out; its ``inferences`` say what has changed.
 
     Parts that cannot fit are no error here: their sizes are worked out as far as possible, and
     training reports them. The draft's ``failure`` says where the work stopped.
@@ -76,7 +76,7 @@ def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
         draft = replace(draft, num_landmarks=wanted)
         done, count = _complete(draft, former_count)
         omitted = find_omitted_counts(draft) if wanted else []
-        if omitted and done.notes:  # it may have got a head only for want of such an argument
+        if omitted and done.inferences:  # it may have got a head only for want of such an argument
             count = _count_as_written(draft) or count
         if count in (0, wanted, *find_chosen_counts(draft.cfg)):
             return done
@@ -112,7 +112,7 @@ def _complete(draft: Draft, former_count: int) -> tuple[Draft, int]:
 
 def _copy(draft: Draft) -> Draft:
     cfg = {**draft.cfg, "model": _copy_nodes(draft.cfg["model"])}
-    return replace(draft, cfg=cfg, notes=list(draft.notes))
+    return replace(draft, cfg=cfg, inferences=list(draft.inferences))
 
 
 def _count(outputs: Outputs | None) -> int:

@@ -11,6 +11,10 @@ from weakref import WeakKeyDictionary
 
 from registry._compat.signatures import current_signature
 from registry.build import build_to_fill, get_slot, is_component, is_setting, resolve
+from registry.composition.inferences import (
+    Inference,
+    inference,
+)
 from registry.composition.misfit import find_parts, get_node
 from registry.image_size import ImageSize
 from registry.ports import get_connector, get_ports, get_static_method
@@ -29,7 +33,7 @@ class Draft:
         new: the keys of the parts that have replaced others.
         wanted: field of Outputs -> the key of a loss that reads it.
         num_landmarks: K; 0 while it is unknown.
-        notes: a line for each change.
+        inferences: one for each change.
         model: the built pipeline whose parts to use; None builds each part anew.
         built: parts by their config, which drafts of one model can share.
         outputs: what each built part has given, by the shapes of its inputs; shared likewise.
@@ -43,7 +47,7 @@ class Draft:
     new: Set[str] = frozenset()
     wanted: Mapping[str, str] = field(default_factory=dict)
     num_landmarks: int = 0
-    notes: list[str] = field(default_factory=list)
+    inferences: list[Inference] = field(default_factory=list)
     model: Any = None
     built: dict[str, Any] = field(default_factory=dict)
     outputs: MutableMapping[Any, dict[str, Any]] = field(default_factory=WeakKeyDictionary)
@@ -82,8 +86,8 @@ class Draft:
         if self.get_arguments(path).get(name, value) == value:
             return
         get_node(self.cfg, path)[name] = value
-        self.notes = [note for note in self.notes if not note.startswith(f"{key} =")]
-        self.notes.append(f"{key} = {value!r}, worked out from its neighbours")
+        self.inferences = [row for row in self.inferences if row["key"] != key]
+        self.inferences.append(inference("value", key, value=value))
 
     def fill_sizes(self, path: str) -> None:
         """Give a part, and those within it, the image size and K where they need them."""

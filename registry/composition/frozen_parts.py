@@ -8,8 +8,10 @@ from typing import Any
 
 from torch import Tensor, nn
 
+from registry.build import is_component, resolve
 from registry.composition.misfit import find_parts, get_node
 from registry.framing import has_same_geometry, summarize
+from registry.typecheck import get_arguments
 
 LOADING_ARGUMENTS = ("weights", "init_cfg")  # they say where a network began, not what it does
 
@@ -74,6 +76,10 @@ def _iter_differences(own: Any, other: Any, path: str) -> Iterator[tuple[str, An
     elif own.get("type") != other.get("type"):
         yield path, own.get("type"), other.get("type")
     else:
+        arguments = (is_component(own) and get_arguments(resolve(own["type"], path))) or {}
+        defaults = {k: p.default for k, p in arguments.items() if type(p.default) in (int, float)}
+        own = {**defaults, **own}
+        other = {**defaults, **other}
         for name in own:
             if name in other and name not in LOADING_ARGUMENTS:
                 yield from _iter_differences(own[name], other[name], f"{path}.{name}")

@@ -42,10 +42,12 @@ class MisfitError(ConfigError):
         self.is_silent = is_silent
 
 
-def get_node(cfg: Any, path: str) -> Any:
-    """Return the value at a dotted key; None if there is none."""
+def get_node(cfg: Any, path: str, default: Any = None) -> Any:
+    """Return the value at a dotted key, which may index lists; ``default`` if there is none."""
     for key in path.split("."):
-        cfg = cfg.get(key) if isinstance(cfg, Mapping) else None
+        if isinstance(cfg, (list, tuple)):
+            cfg = {str(index): item for index, item in enumerate(cfg)}
+        cfg = cfg.get(key, default) if isinstance(cfg, Mapping) else default
     return cfg
 
 

@@ -7,6 +7,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from registry.build import is_component, resolve
+from registry.composition.inferences import (
+    Inference,
+    inference,
+)
 from registry.config.class_names import SECTION_ROLES
 from registry.errors import ConfigError
 from registry.typecheck import check_values, get_arguments
@@ -14,6 +18,8 @@ from registry.typecheck import check_values, get_arguments
 NETWORK_ARGUMENTS = ("name", "weights")  # choose a backbone
 # Other parts have arguments of these names, which mean something else.
 OWN_ARGUMENTS = {"warps/tps_solved": ("scale",)}
+# A part that gains an argument does not inherit it, or a released swap would give another model.
+LATER_ARGUMENTS = {"rasterizers/edge_graph": ["stride"], "rasterizers/shares": ["stride"]}
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +67,7 @@ def changed_values(old: Any, new: Any, key: str) -> dict[str, Any]:
     return {option: value for each in changes for option, value in each.items()}
 
 
-def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list[str]:
+def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list[Inference]:
     """Where a ``type`` was changed, remove the inherited arguments that the new part does not take.
 
     What was written with the change or after it stays, so that building reports a mistake in it.
@@ -71,9 +77,9 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
         edits: those of the user's files and of the options, the earliest first.
 
     Returns:
-        Lines on what each new part has lost, and on what it inherits.
+        What each new part has lost, and what it inherits.
     """
-    notes = []
+    rows = []
     for index, edit in enumerate(edits):
         for key, new_type in edit.written.items():
             if not key.endswith(".type") or key.partition(".")[0] not in SECTION_ROLES:
@@ -99,16 +105,24 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
             dropped = [name for name in inherited if not _takes(cls, node, name)]
             if _is_other_network(cls, old):
                 dropped += [n for n in inherited if n in NETWORK_ARGUMENTS and n not in dropped]
-            own = OWN_ARGUMENTS.get(str(old["type"]), ())
+            own = [*OWN_ARGUMENTS.get(str(old["type"]), ()), *_find_later_arguments(cls, old)]
             dropped += [n for n in inherited if n in own and n not in dropped]
             for name in dropped:
                 del node[name]
+            part = node["type"]
             if dropped:
-                notes.append(f"{path}: dropped {', '.join(dropped)}, unfit for {node['type']}")
+                rows.append(inference("dropped", path, part=part, arguments=dropped))
             if kept := [name for name in inherited if name in node]:
-                values = (n if is_component(node[n]) else f"{n}={node[n]!r}" for n in kept)
-                notes.append(f"{path}: {node['type']} inherits {', '.join(values)}")
-    return notes
+                texts = [n if is_component(node[n]) else f"{n}={node[n]!r}" for n in kept]
+                rows.append(inference("inherited", path, part=part, arguments=kept, settings=texts))
+    return rows
+
+
+def _find_later_arguments(cls: Any, old: Mapping[str, Any]) -> list[str]:
+    """Return what a part has gained since it could first be swapped in for the old one."""
+    module = next(base for base in cls.__mro__ if "__init__" in vars(base)).__module__
+    name = module.removeprefix("components.").replace(".", "/")
+    return [] if old["type"] in LATER_ARGUMENTS else LATER_ARGUMENTS.get(name, [])
 
 
 def _is_other_network(cls: Any, old: Mapping[str, Any]) -> bool:

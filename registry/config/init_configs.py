@@ -8,6 +8,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from registry.composition.inferences import (
+    add_inferences,
+    inference,
+)
 from registry.config import init_from
 from registry.config.data_override import read_with_data
 from registry.config.edits import Edit, changed_values
@@ -16,7 +20,7 @@ from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable
 from registry.config.options import select_variables
 from registry.config.sections import is_recipe
-from registry.config.swaps import add_notes, find_swaps
+from registry.config.swaps import find_swaps
 from registry.config.syntax import YAML_SUFFIXES
 from registry.errors import ConfigError, did_you_mean
 
@@ -89,7 +93,7 @@ class InitConfigResolver:
             except ConfigError as error:  # its part may be of a class without a child's argument
                 others = {k: v for k, v in of_children.items() if not k.startswith("model.")}
                 init_configs[name] = init_cfg = resolve(frames | share({**others, **options}))
-                add_notes(cfg, [f"{error} So its model stays as it is."])
+                add_inferences(cfg, [inference("init_unchanged", "train.init", error=str(error))])
             if options:
                 init_from.check_consistent_options(original, cfg, name, init_original, init_cfg)
         return init_configs

@@ -8,10 +8,14 @@ from typing import Any
 
 from registry.build import build_to_fill
 from registry.composition.completion import can_connect, make_draft, without_trace
+from registry.composition.inferences import (
+    add_inferences,
+    inference,
+)
 from registry.composition.misfit import find_parts, get_node
 from registry.config import init_from
 from registry.config.init_from import model_key
-from registry.config.swaps import add_notes, get_probe_size
+from registry.config.swaps import get_probe_size
 from registry.errors import ConfigError
 
 Resolve = Callable[[Mapping[str, Any]], dict[str, Any]]
@@ -55,7 +59,8 @@ def follow_swap(
                         del cfg["train"]["init"][part]
                         cfg["train"]["init"][place] = f"{name}:{sources[part]}"
                 if options not in (shared, unchanged):
-                    add_notes(cfg, [f"train.init: {name} gets the same {', '.join(sources)}"])
+                    row = inference("init_shared", "train.init", config=name, parts=list(sources))
+                    add_inferences(cfg, [row])
                 return init_cfg
     # a whole pipeline would stay frozen at random weights; training reports either fault
     if "pipeline" in sources.values() or not _parts_fit(cfg):
@@ -64,7 +69,7 @@ def follow_swap(
     unfit = [part for part, src in sources.items() if _find_place(cfg, part, init_cfg, src) != part]
     for part in unfit:
         del cfg["train"]["init"][part]
-        add_notes(cfg, [f"train.init.{part} is dropped: the weights of {name} no longer fit"])
+        add_inferences(cfg, [inference("init_dropped", f"train.init.{part}", config=name)])
     return init_cfg if len(unfit) < len(sources) else None
 
 

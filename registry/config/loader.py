@@ -17,7 +17,7 @@ from mmengine.config import Config
 
 from registry import plugins
 from registry._compat import configs as compat
-from registry._compat.corrected_recipes import allow_muon
+from registry._compat.corrected_recipes import allow_muon, resolve_or_uncorrected
 from registry._compat.options import translate_variables, without_regressors_muon
 from registry._compat.signatures import accepts_old_names
 from registry.config import init_from, swaps
@@ -93,7 +93,8 @@ def load_config(
         raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
-    return compat.with_old_variables(_resolve_config(source, options, data_file, saved_dirs))
+    resolve = partial(_resolve_config, options=options, data=data_file, saved_dirs=saved_dirs)
+    return compat.with_old_variables(resolve_or_uncorrected(resolve, source))
 
 
 def _split_config_object(config: Config) -> tuple[Path | dict[str, Any], dict[str, Any]]:

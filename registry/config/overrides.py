@@ -9,6 +9,9 @@ from typing import Any
 
 from registry import plugins
 from registry._compat import configs as compat
+from registry.composition.inferences import (
+    add_inferences,
+)
 from registry.config import init_from
 from registry.config.class_names import with_registered_names
 from registry.config.edits import Edit, drop_inherited_arguments, walk
@@ -16,7 +19,6 @@ from registry.config.files import move_custom_imports
 from registry.config.options import apply_option, expand_key, order_options
 from registry.config.runner_keys import RUNNER_KEYS, keep_later_settings, runner_settings
 from registry.config.sections import is_recipe
-from registry.config.swaps import add_notes
 
 IMPORT_KEYS = ("plugins", "custom_imports")
 LOCATION_KEYS = ("type", "frame_dataset", "root", "annotations")  # say where a dataset's files are
@@ -32,7 +34,7 @@ def override(
     written = {key: value for edit in edits for key, value in edit.written.items()}
     changed, options = apply_options(deepcopy(cfg), options)
     edits.append(Edit(cfg, dict(walk(options))))
-    add_notes(changed, drop_inherited_arguments(changed, edits))
+    add_inferences(changed, drop_inherited_arguments(changed, edits))
     _drop_removed_parts(changed)
     # an option also replaces the initial weights that a child names
     for changes in (written | options, options):

@@ -8,9 +8,12 @@ from copy import deepcopy
 from typing import Any
 
 from registry.build import build
+from registry.composition.inferences import (
+    add_inferences,
+    inference,
+)
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit
-from registry.config.swaps import add_notes
 from registry.errors import ConfigError
 
 FROM_PRIOR = "prior"
@@ -49,17 +52,18 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
             f"num_landmarks={written['num_landmarks']}, but the poses of data.prior have "
             f"{len(names)} keypoints. Leave it out, and choose keypoints with data.prior.select."
         )
-    notes = [f"keypoints of data.prior: {', '.join(names)}"]
+    rows = [inference("prior_keypoints", "keypoint_names", names=list(names))]
     for path, part in find_parts(cfg["model"]).items():
         if "num_landmarks" in part and part["num_landmarks"] == cfg.get("num_landmarks"):
             part["num_landmarks"] = len(names)
         if "edges" in part and not part["edges"]:
             part["edges"] = [list(edge) for edge in prior.edges]
-            notes.append(f"{path}.edges: {_spell_pairs(names, prior.edges)}")
+            rows.append(inference("prior_edges", path, pairs=_spell_pairs(names, prior.edges)))
     cfg["num_landmarks"] = len(names)
     cfg["keypoint_names"] = names
     cfg["flip_pairs"] = [list(pair) for pair in prior.flip_pairs]
-    add_notes(cfg, [*notes, f"left and right: {_spell_pairs(names, prior.flip_pairs)}"])
+    rows.append(inference("prior_sides", "flip_pairs", pairs=_spell_pairs(names, prior.flip_pairs)))
+    add_inferences(cfg, rows)
     for transform in cfg["data"].get("transforms", ()):
         # mirrored images need mirrored poses
         if transform.get("flip_pairs") in ((), []) and getattr(prior, "is_mirrored", False):
@@ -68,5 +72,5 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
     return [Edit(deepcopy(cfg), {"model.type": cfg["model"]["type"]})]
 
 
-def _spell_pairs(names: Sequence[str], pairs: Sequence[Sequence[int]]) -> str:
-    return ", ".join(f"{names[first]}-{names[second]}" for first, second in pairs) or "none"
+def _spell_pairs(names: Sequence[str], pairs: Sequence[Sequence[int]]) -> list[str]:
+    return [f"{names[first]}-{names[second]}" for first, second in pairs]

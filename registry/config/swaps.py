@@ -7,27 +7,17 @@ from contextlib import suppress
 from typing import Any
 
 from registry.composition.draft import REQUIRED, Draft, may_need_sizes
-from registry.composition.failure_notes import describe_failure
+from registry.composition.inferences import (
+    add_inferences,
+    inference,
+)
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit, walk
 from registry.config.input_size import get_data_size
 from registry.errors import ConfigError
 from registry.image_size import ImageSize, as_pair
 
-NOTES_KEY = "worked_out"  # of a config: a line for each value that the user did not write
 MAX_PROBED_SIDE = 1024  # a larger image is a typo, or takes too long on the CPU
-
-
-def add_notes(cfg: dict[str, Any], notes: Sequence[str]) -> None:
-    """Record in a config what has been worked out or dropped."""
-    if notes:
-        cfg[NOTES_KEY] = [*get_notes(cfg), *notes]
-
-
-def get_notes(cfg: Mapping[str, Any]) -> list[str]:
-    """Return the lines of :func:`add_notes`."""
-    notes = cfg.get(NOTES_KEY)
-    return list(map(str, notes)) if isinstance(notes, list) else []
 
 
 def get_probe_size(cfg: Mapping[str, Any]) -> ImageSize | None:
@@ -74,9 +64,11 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
         written = {key for edit in binding for key in edit.written if key in present}
         draft = completion.make_draft(cfg, size, written=written, new=new)
         done = completion.complete(draft, binding[0].before)
-        if done.notes:
+        if done.inferences:
             cfg["model"] = done.cfg["model"]
-        add_notes(cfg, [*done.notes, *describe_failure(done, binding[0].before)])
+        add_inferences(cfg, done.inferences)
+        if done.failure:
+            _record_failure(cfg, done, binding[0].before)
         if done.is_reworked and any(map(find_swaps, changes)):
             metrics = get_node(cfg, "evaluate.metrics") or {}
             inherited = {
@@ -86,7 +78,17 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
             }
             for name, field in completion.find_unscorable(done, inherited).items():
                 del metrics[name]
-                add_notes(cfg, [f"evaluate.metrics.{name} is dropped: the model has no {field}"])
+                key = f"evaluate.metrics.{name}"
+                add_inferences(cfg, [inference("metric_dropped", key, field=field)])
+
+
+def _record_failure(cfg: dict[str, Any], draft: Draft, before: Mapping[str, Any]) -> None:
+    """Keep why the parts could not be connected, and which they replace, for the later error."""
+    for path in sorted(draft.new):
+        former = get_node(before, f"{path}.type")
+        if former and former != get_node(draft.cfg, f"{path}.type"):
+            add_inferences(cfg, [inference("replaced", path, part=former)])
+    add_inferences(cfg, [inference("failure", "model", error=draft.failure)])
 
 
 def complete_omitted_sizes(cfg: dict[str, Any]) -> None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import torch
 
-from registry.config.input_size import is_size_left_to_data
+from registry.build import build
+from registry.config.input_size import get_image_size, is_size_left_to_data
 from registry.data.loader import LazyDatasets, collate, sample_fixed, to_batch
 from registry.framing import (
     SCORED_SPLITS,
@@ -22,6 +23,7 @@ from registry.framing import (
     unwrap_dataset,
 )
 from registry.image_size import as_size
+from registry.roles import DATASETS
 from registry.typecheck import is_shipped
 
 
@@ -42,8 +44,20 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
     if is_described or is_shipped(type(unwrap_dataset(dataset))):
         record.setdefault("background", list(WHITE))
     elif dataset is not None and is_size_left_to_data(cfg):
-        record |= measure_size(dataset)
+        size = measure_size(dataset)
+        stated = {"image_size": get_image_size(cfg)}
+        if size != stated:  # a transform may bring the images to that size
+            transforms = build(list(cfg["data"].get("transforms", ())), "", "transforms")
+            size = stated if measure_size(dataset, transforms) == stated else size
+        record |= size
     return record
+
+
+def list_finders(dataset: Any) -> list[str]:
+    """Return the names of the subject finders that have cropped the frames of a dataset."""
+    frames = unwrap_dataset(dataset)
+    is_ours = isinstance(frames, DATASETS.get("datasets/frames"))
+    return list(getattr(frames.frame_source(), "finders", ())) if is_ours else []
 
 
 def match_prior_to_frames(cfg: Mapping[str, Any], datasets: LazyDatasets) -> None:
@@ -60,9 +74,9 @@ def match_prior_to_frames(cfg: Mapping[str, Any], datasets: LazyDatasets) -> Non
         prior.match_frames(frames, learned_by=next(regressors, ""))
 
 
-def measure_size(dataset: Any) -> Framing:
+def measure_size(dataset: Any, transforms: Sequence[Any] = ()) -> Framing:
     """Return the ``image_size`` of a dataset's first item; nothing if that has no image."""
-    batch = to_batch(collate([sample_fixed(dataset, 0)]), torch.device("cpu"))
+    batch = to_batch(collate([sample_fixed(dataset, 0)]), torch.device("cpu"), transforms)
     images = batch.driving if batch.frames is None else batch.frames
     if images is None:
         return {}

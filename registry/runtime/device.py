@@ -14,6 +14,7 @@ import torch
 
 from registry.errors import ConfigError, first_line
 from registry.runtime.progress import write_line
+from registry.wording import format_count
 
 MIN_FREE_BYTES = 2**28  # a GPU with less counts as full
 # the number of processes that torchrun, Slurm and MPI have started
@@ -216,3 +217,10 @@ def synchronize(device: str) -> None:
         torch.cuda.synchronize(device)
     elif device_type == "mps":
         torch.mps.synchronize()
+
+
+def describe_hardware(name: str, num_threads: int, num_processes: int) -> str:
+    """Return ``cpu``, ``mps`` or the name of a GPU as a model's card has it."""
+    names = {"cpu": f"CPU ({format_count(num_threads, 'thread')})", "mps": "Apple GPU (MPS)"}
+    name = names.get(name.removesuffix(":0"), name)
+    return f"{num_processes} x {name}" if num_processes > 1 else name

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from torch import Tensor, nn
 
 from registry._compat.configs import translate_config
+from registry._compat.stored_configs import with_trained_arguments
 from registry.composition.frozen_parts import describe_changed_part
+from registry.composition.misfit import get_node
 from registry.config import init_from
 from registry.config.runner_keys import as_list
 from registry.config.sections import is_recipe
@@ -86,6 +89,28 @@ def get_submodule(pipeline: Any, name: str) -> Any:
         hint = did_you_mean(name, ["pipeline", *dict(pipeline.named_children())])
         raise ConfigError(f"train.init: the model has no part '{name}'.{hint}")
     return modules[name]
+
+
+def match_initial_weights(
+    cfg: Mapping[str, Any],
+    init_root: Path,
+    find_weights: FindWeights | None,
+    pending: Mapping[str, Mapping[str, Any]],
+) -> Mapping[str, Any]:
+    """Return a config whose parts compute what their initial weights were trained to compute.
+
+    ``pending`` has the configs, by name, whose weights are still to be trained.
+    """
+    folders = find_init_dirs(cfg, init_root)
+    for part, reference in cfg["train"].get("init", {}).items():
+        name, source = init_from.split_reference(reference)
+        run = folders[name].name if name in folders else name
+        with suppress(ConfigError):  # loading the weights reports it
+            weights = None if name in pending else read_weights(run, init_root, find_weights)
+            origin = pending.get(name) or {"model": getattr(weights, "model", None)}
+            trained = get_node(origin, init_from.model_key(source or part))
+            cfg = with_trained_arguments(cfg, init_from.model_key(part), trained)
+    return cfg
 
 
 def load_initial_weights(

@@ -15,20 +15,25 @@ from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_initialized, build_model
 from registry.composition.frozen_parts import describe_random_parts
+from registry.composition.inferences import (
+    get_inferences,
+)
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets
-from registry.data.record_framing import match_prior_to_frames, record_framing
+from registry.data.record_framing import list_finders, match_prior_to_frames, record_framing
 from registry.data.sample_images import sample_images
 from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
 from registry.field_checks import check_metrics
+from registry.findings import Finding
 from registry.framing import FRAMING_KEY
 from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
+from registry.io.run_record import RECORD_KEY, RunRecord, read_run_record
 from registry.io.start_weights import Weights, with_start
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
@@ -64,6 +69,8 @@ class Job:
         runner_settings: those of mmengine's keys in the config that take effect.
         datasets: the datasets of the config, built once.
         feature_cache: for the outputs of frozen backbones.
+        record: how the run was made.
+        findings: what the checks of its data and of its result have found.
         framing: how the training frames are made; see :mod:`registry.framing`.
         left_out: one line for each score that is skipped for lack of data, with the reason.
         scored: whether any metric has data to be computed on.
@@ -115,8 +122,11 @@ class Job:
         self.dashboards = Dashboards(self.runner_settings.get("visualizer"), work_dir)
         self.state: dict[str, Any] | None = None  # of the checkpoint, until it is restored
         self.lr_change_note = ""
+        self.record = RunRecord(inferred=get_inferences(cfg))
+        self.findings: list[Finding] = []
         if resume is not None:
             self.state = checkpoint.load(resume)
+            self.record = read_run_record(self.state, resume.parent)
             self.lr_change_note = check_resumable(self.state, resume, cfg, work_dir)
             self.settings = job_state.keep_global_batch_size(self.settings, self.state, resume)
             if rows := json.loads(self.state["config"]).get(CREDITS_KEY):
@@ -135,6 +145,7 @@ class Job:
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         self.framing = record_framing(cfg, self.datasets("train"))
+        self.record.finders = list_finders(self.datasets("train"))
         match_prior_to_frames(cfg, self.datasets)
         self.datasets("val")
         show_status("building the model ...")
@@ -266,7 +277,8 @@ class Job:
         weights = {f"pipeline.{k}": v for k, v in self.evaluated().state_dict().items()}
         state = {"iteration": iteration, "config": json.dumps(self.cfg), "model": weights}
         state = with_start(state, self._start)
-        checkpoint.save(state | {FRAMING_KEY: self.framing}, self.work_dir / name)
+        state |= {FRAMING_KEY: self.framing, RECORD_KEY: self.record.to_json()}
+        checkpoint.save(state, self.work_dir / name)
 
     def restore(self, runner: Any) -> int:
         """Restore model, average, optimizer and generators; return the checkpoint's iteration."""

@@ -15,21 +15,27 @@ from torch import distributed as dist
 
 from registry.config.sections import Train
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
+from registry.io.run_record import RECORD_KEY
 from registry.io.start_weights import Weights, find_changed, read_start, with_start
+from registry.runtime.device import describe_hardware, select_device
 from registry.runtime.distributed import log_rank_zero
 from registry.runtime.precision import PRECISION_KEY
 from registry.runtime.threads import THREADS_KEY
 from registry.training.engine.custom_hooks import load_hook_state, save_hook_state
 from registry.training.optim.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state
+from registry.training.step_counter import find_counters
 
 Job = Any  # of registry.training.job, which imports this module
 
 
 def save(job: Job, runner: Any) -> None:
     """Write ``last.pth``; all processes must call this."""
+    counters = find_counters(job.module)
+    job.record.manual_counters = [path for path, each in counters.items() if each._is_manual]
     rank_state = {"random": checkpoint.get_rng_state(), "buffers": dict(_local_buffers(job))}
     rank_states: list[Any] = [rank_state]
     if dist.is_initialized():
@@ -49,6 +55,7 @@ def save(job: Job, runner: Any) -> None:
             PRECISION_KEY: job.feature_cache.precision,
             THREADS_KEY: torch.get_num_threads(),
             FRAMING_KEY: job.framing,
+            RECORD_KEY: job.record.to_json(),
             "batch": job.settings.batch_size * runner.world_size,
             "hooks": save_hook_state(runner, model, job.iteration),
             "stopped_early": runner.train_loop.stop_training,
@@ -56,6 +63,21 @@ def save(job: Job, runner: Any) -> None:
         checkpoint.save(with_start(state, job._start), job.work_dir / "last.pth")
     if dist.is_initialized():
         dist.barrier()  # another rank may read the file next
+
+
+def save_record(job: Job) -> None:
+    """Add the present device and the findings so far to a run's record, and write it."""
+    record = job.record
+    done = job.state["iteration"] if job.state else job.iteration
+    if done < job.settings.iterations:
+        device = select_device()
+        name = torch.cuda.get_device_name(device) if device.type == "cuda" else device.type
+        hardware = describe_hardware(name, torch.get_num_threads(), get_dist_info()[1])
+        record.hardware = list(dict.fromkeys([*record.hardware, hardware]))
+    notes = (*job.warnings, *job.init_notes, *job.findings)
+    rows = [note.to_dict() for note in notes if isinstance(note, Finding)]
+    record.findings = [*record.findings, *(row for row in rows if row not in record.findings)]
+    record.save(job.work_dir)
 
 
 def restore_start(job: Job, state: Mapping[str, Any]) -> None:
@@ -88,6 +110,8 @@ def restore(job: Job, state: Mapping[str, Any], runner: Any) -> None:
     rank_states = state["ranks"]
     rank_state = rank_states[runner.rank % len(rank_states)]
     job.module.load_state_dict(rank_state["buffers"], strict=False)
+    for path, counter in find_counters(job.module).items():
+        counter._is_manual = path in job.record.manual_counters
     load_hook_state(runner, state)
     if runner.rank < len(rank_states):  # an added process keeps its freshly seeded generator
         checkpoint.set_rng_state(rank_state["random"])

@@ -11,13 +11,14 @@ from typing import Any
 import torch
 
 from registry._compat.configs import translate_config
-from registry._compat.former_recipe import FORMERLY_IGNORED, as_stored
 from registry._compat.parameter_groups import fit_saved_groups
+from registry._compat.stored_configs import FORMERLY_IGNORED, as_stored
 from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.fixed_networks import freeze_pretrained_networks
 from registry.io import checkpoint
+from registry.io.run_record import read_run_record
 from registry.training.optim.lr_schedule import lr_factor
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
@@ -42,16 +43,17 @@ RUNTIME_SETTINGS = (
 
 
 def config_difference(
-    old: Mapping[str, Any], new: Mapping[str, Any], *, whole_run: bool
+    old: Mapping[str, Any], new: Mapping[str, Any], *, whole_run: bool, is_current: bool = False
 ) -> str | None:
     """Return the first config key whose difference would change the trained weights, or None.
 
     Args:
         old, new: resolved configs.
         whole_run: compare finished runs; otherwise only what must not change during a run.
+        is_current: as in the record of the old run.
     """
     old_values = relevant_values(old, whole_run=whole_run)
-    new_values = relevant_values(as_stored(new, old), whole_run=whole_run)
+    new_values = relevant_values(as_stored(new, old, is_current)[0], whole_run=whole_run)
     return next((key for key in old_values if old_values[key] != new_values[key]), None)
 
 
@@ -106,7 +108,8 @@ def check_resumable(
         saved_cfg = translate_config(json.loads(state["config"]))
         for key in () if "hooks" in state else FORMERLY_IGNORED:
             saved_cfg.pop(key, None)
-        changed = config_difference(saved_cfg, cfg, whole_run=False)
+        is_current = read_run_record(state, file.parent).is_current
+        changed = config_difference(saved_cfg, cfg, whole_run=False, is_current=is_current)
         old_schedule = dict(saved_cfg.get("train") or {}).get("lr_factors", ())
         new_schedule = dict(cfg.get("train") or {}).get("lr_factors", ())
         old_factor = lr_factor(old_schedule, iteration)

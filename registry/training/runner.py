@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from registry.build import build
+from registry.config.files import config_name, is_resolved
 from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
@@ -34,6 +36,7 @@ from registry.training.engine.dashboard_backends import Status
 from registry.training.engine.mmengine_runner import make_runner, restore_globals
 from registry.training.initial_weights import FindWeights
 from registry.training.job import Job
+from registry.training.job_state import save_record
 from registry.training.loop import Interrupted
 from registry.training.memory.activation_checkpoint import enable_checkpointing
 from registry.training.optim.optimizer import build_optimizer, describe_trained_losses
@@ -62,6 +65,7 @@ def train_and_evaluate(
     init_root: Path | None = None,
     command: str = "train",
     find_weights: FindWeights | None = None,
+    source: str | Path | None = None,
 ) -> Job:
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
@@ -74,6 +78,7 @@ def train_and_evaluate(
         init_root: the folder that holds the runs named in ``train.init``; by default, the parent
             of ``work_dir``.
         command: the command that the folder belongs to; another one's folder is refused.
+        source: the path or name from which a resolved ``cfg`` was just loaded, for the record.
 
     Returns:
         The finished job with its ``rows`` and its ``summary``; in a distributed run, these are
@@ -91,6 +96,7 @@ def train_and_evaluate(
     work_dir = Path(work_dir)
     init_root = init_root or work_dir.parent
     stage = Stage(_resolve(cfg), work_dir, init_root, resume, command=command, draws=True)
+    stage.name = _name_config(source or cfg)
     with training_context(work_dir, launcher, device) as cleanup:
         job = _run(stage, launcher, find_weights, cleanup)
         summary = build({"type": "hooks/summary"}, "train")
@@ -99,6 +105,7 @@ def train_and_evaluate(
             if get_dist_info()[0] == 0:
                 with use_feature_cache(job.feature_cache):
                     job.summary = summary.conclude(job)
+                save_record(job)
     return job
 
 
@@ -136,8 +143,15 @@ def train(
     """
     work_dir = Path(work_dir)
     stage = Stage(_resolve(cfg), work_dir, work_dir.parent, resume, trial_step=trial_step)
+    stage.name = _name_config(cfg)
     with training_context(work_dir, launcher, device) as cleanup:
         return _run(stage, launcher, find_weights, cleanup)
+
+
+def _name_config(cfg: Any) -> str | None:
+    source = cfg.filename if isinstance(cfg, Config) else cfg
+    is_named = isinstance(source, (str, Path)) and not is_resolved(Path(source))
+    return config_name(source) if is_named else None
 
 
 def _resolve(cfg: Any) -> Mapping[str, Any]:
@@ -173,6 +187,7 @@ def _run(
     stage: Stage, launcher: str, find_weights: FindWeights | None, cleanup: contextlib.ExitStack
 ) -> Job:
     """Train a stage, whose folder is locked, after those that it starts from."""
+    find_weights = lru_cache(find_weights) if find_weights else None  # the checks read them too
     stages = list_stages(stage)
     try_stages(stages, find_weights)
     train_init_stages(stages, launcher, find_weights)
@@ -206,6 +221,8 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
         datasets=stage.datasets,
     )
     stage.datasets = None  # so that they are freed with the job
+    if resume is None:
+        job.record.config = stage.name
     job.warnings = stage.warnings
     stage.messages += [f"warning: {text}" for text in job.warnings]
     differences = find_differences(job.framing, job.datasets)
@@ -283,6 +300,7 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
         if job.state is None or job.state["iteration"] < settings.iterations:
             remove_results(work_dir, job.state["iteration"] if job.state else 0)
         save_config(cfg, work_dir)
+        save_record(job)
     cleanup.push(lambda _, error, __: job.dashboards.close(_exit_status(error)))
     job.dashboards.start(runner.cfg, resuming=has_checkpoint)
     with use_feature_cache(cache), use_cudnn_benchmark(settings.cudnn_benchmark):

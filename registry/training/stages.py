@@ -10,11 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from registry._compat.former_recipe import as_stored, config_to_resume
+from registry._compat.stored_configs import as_stored, config_to_resume
 from registry.config import init_from
 from registry.config.sections import is_recipe
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
+from registry.io.run_record import read_run_record
 from registry.runtime.distributed import log_rank_zero
 from registry.training.engine.custom_hooks import hook_nodes
 from registry.training.resume_checks import config_difference, relevant_values
@@ -31,6 +32,7 @@ class Stage:
 
     Attributes:
         cfg, work_dir, init_root, resume, command, trial_step: as for ``registry.train``.
+        name: that of its config, if this release has read it from its file.
         draws: it ends by drawing its results.
         prefix: of its keys in ``--cfg-options``, such as ``origins.NAME.``.
         find_dir: returns the folder of an init config, which another run may have taken since.
@@ -55,6 +57,7 @@ class Stage:
     datasets: LazyDatasets | None = None
     warnings: Sequence[str] = ()
     messages: list[str] = field(default_factory=list)
+    name: str | None = None
 
     def say(self, message: str) -> None:
         """Print a line, and keep it for the log."""
@@ -78,7 +81,11 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
     if not (stage.work_dir / "last.pth").is_file():  # any run may go on, if its config fits
         provenance.check_owner(stage.work_dir, stage.command, "--work-dir")
     if file is not None and not is_recipe(stage.cfg):  # a checkpoint replaces the initial weights
-        stage.cfg = config_to_resume(stage.cfg, file, log_rank_zero)
+        state = checkpoint.load(file)
+        is_current = read_run_record(state, file.parent).is_current
+        stage.cfg, notes = config_to_resume(stage.cfg, state, is_current)
+        for note in notes:
+            stage.say(note)
         stage.is_new = False
         return [stage]
     earlier = []
@@ -92,6 +99,7 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
         prefix = f"{stage.prefix}{init_from.OPTION_PREFIX}{name}."
         find_dir = partial(_find_init_dir, name, stage.cfg["origins"][name], folder.parent, planned)
         init_stage = Stage(init_cfg, folder, stage.init_root, prefix=prefix, find_dir=find_dir)
+        init_stage.name = name if stage.name and init_cfg == stage.cfg["origins"][name] else None
         earlier += list_stages(init_stage, planned)
     return [*earlier, stage]
 
@@ -105,7 +113,7 @@ def untrained_init_configs(
     """Yield name, folder and config of each init config of a run that is not yet trained."""
     for name, init_cfg in _get_init_configs(cfg).items():
         folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned or {})
-        init_cfg = dict(as_stored(init_cfg, _read_config(folder) or init_cfg))
+        init_cfg = dict(as_stored(init_cfg, _read_config(folder) or init_cfg, False)[0])
         last = folder / "last.pth"
         if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
             yield name, folder, init_cfg

@@ -8,7 +8,6 @@ import pytest
 from registry import load_config
 from registry._compat.corrected_recipes import (
     CORRECTIONS,
-    MESSAGE,
     config_of_model,
     without_corrections,
 )
@@ -74,4 +73,4 @@ def test_a_released_run_resumes(tmp_path, capsys):
     job = train(cfg, tmp_path / "run", resume="auto")
     assert (job.cfg["model"], job.cfg["data"]) == (first["model"], first["data"])
     assert checkpoint.load(tmp_path / "run/last.pth")["iteration"] == 2
-    assert MESSAGE in capsys.readouterr().err
+    assert "began before its config was corrected" in capsys.readouterr().err

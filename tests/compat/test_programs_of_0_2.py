@@ -7,7 +7,7 @@ import pytest
 from components.data.store.writer import prepare
 from components.readers.video import Video
 from registry import ConfigError, load_config, train
-from registry._compat import former_recipe
+from registry.training.trial import preflight
 from tests.support.readers.walking_mouse import write_frames
 from tests.support.runs import check_inputs
 from zoo.cli import main
@@ -49,7 +49,7 @@ def test_a_config_trains_offline_and_says_how(data, offline, tmp_path, capsys):
 
 def test_other_weights_are_never_replaced(offline, monkeypatch):
     cfg = load_config("autolink_video", {"losses.perceptual.weights": "hf:me/resnet18"})
-    assert former_recipe.config_to_start(cfg) is cfg
-    monkeypatch.setattr(former_recipe, "hub_file", lambda *_: "a cached file")
+    assert preflight.config_to_start(cfg) is cfg
+    monkeypatch.setattr(preflight, "hub_file", lambda *_: "a cached file")
     cfg = load_config("autolink_video")
-    assert former_recipe.config_to_start(cfg) is cfg
+    assert preflight.config_to_start(cfg) is cfg

@@ -6,9 +6,7 @@ import numpy as np
 import pytest
 
 from registry import load_config
-from registry._compat.former_recipe import config_to_resume
-from registry._compat.stored_skeleton import MESSAGE
-from registry.io import checkpoint
+from registry._compat.stored_configs import config_to_resume
 from registry.training.resume_checks import config_difference
 from tests.support.prior_poses import write_poses
 
@@ -29,13 +27,15 @@ def test_a_run_keeps_what_it_took_from_its_prior(function, former, tmp_path, mon
     with monkeypatch.context() as patch:
         patch.setattr(f"components.datasets.poses.{function}", lambda *_, **__: former)
         text = json.dumps(load_config("keypointgan_frames", OPTIONS))
-    file, stored, said = tmp_path / "last.pth", json.loads(text), []
-    checkpoint.save({"iteration": 1, "config": text, "model": {}}, file)
+    stored = json.loads(text)
+    del stored["inferred_values"]  # earlier releases wrote only the notes
+    state = {"config": json.dumps(stored)}
 
     cfg = load_config("keypointgan_frames", OPTIONS)
-    assert config_to_resume(cfg, file, said.append) == stored
-    assert config_to_resume(stored, file, said.append) is stored
-    assert said == [MESSAGE]
+    resumed, [note] = config_to_resume(cfg, state, False)
+    assert {key: resumed[key] for key in stored} == stored
+    assert "other names, sides or limbs" in note
+    assert config_to_resume(stored, state, False) == (stored, [])
     assert config_difference(stored, cfg, whole_run=True) is None
     changed = load_config("keypointgan_frames", OPTIONS | {"model.rasterizer.edges": [[0, 1]]})
     assert config_difference(stored, changed, whole_run=False) == "model"

@@ -88,6 +88,7 @@ def run(
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
+    from registry.config.files import config_name
     from registry.runtime.device import use_device
     from registry.runtime.distributed import init_distributed
     from registry.runtime.shell import program_for, resume_command
@@ -112,9 +113,9 @@ def run(
     how: dict[str, Any] = {"resume": resume, "launcher": launcher, "device": device}
     try:
         if is_recipe(cfg) and not cfg["train"]["init"] and "data" not in cfg:
-            return _join_parts(cfg, folder)
+            return _join_parts(cfg, folder, config_name(config))
         if is_recipe(cfg) and "data" in cfg:
-            return _run_recipe(cfg, folder, how)
+            return _run_recipe(cfg, folder, how | {"name": config_name(config)})
         with use_device(device):
             init_distributed(launcher)  # all processes must choose the same config
             if rehearse is None:
@@ -122,7 +123,7 @@ def run(
             else:
                 cfg = drop_impossible_scoring(cfg)
         job = train_and_evaluate(
-            cfg, folder, **how, init_root=init_root, find_weights=initial_weights
+            cfg, folder, **how, init_root=init_root, find_weights=initial_weights, source=config
         )
     except Interrupted as stop:
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
@@ -144,10 +145,10 @@ def run(
     return CommandResult({"work_dir": folder, "results": job.rows}, lines)
 
 
-def _join_parts(cfg: dict[str, Any], folder: Path) -> CommandResult:
+def _join_parts(cfg: dict[str, Any], folder: Path, name: str) -> CommandResult:
     from zoo.training.recipe_training import join_frozen_parts
 
-    join_frozen_parts(cfg, folder)
+    join_frozen_parts(cfg, folder, name)
     line = f"{folder}: its parts need no training, and are joined. Give this folder as the model."
     return CommandResult({"work_dir": folder, "results": []}, [line])
 

@@ -135,7 +135,8 @@ class Predictor:
                 "image_size."
             )
         self.model, self.preprocess = model, preprocess
-        self.finder, self.subject = finder or preprocess.finder, subject
+        self.finder = preprocess.choose_finder(finder, subject)
+        self.subject = subject
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self.flow_interval = flow_interval and int(flow_interval)

@@ -13,10 +13,12 @@ import torch
 from torch import Tensor, nn
 
 from registry._compat.configs import translate_key, translate_tree
+from registry._compat.old_records import read_package_framing
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
 from registry.image_size import as_pair
 from registry.io import checkpoint
+from registry.io.run_record import read_framing
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
@@ -157,7 +159,8 @@ def build(ref: str | Path, *, overrides: Mapping[str, Any] | None = None, **acce
         run = open_run(reference.value)
         is_saved = run.state is None and run.checkpoint.is_file()
         state = checkpoint.load(run.checkpoint) if is_saved else run.state or {}
-        model = _build_from_config(run.config, run.entry(), overrides, state)
+        framing = read_framing(run.config, state, run.checkpoint.parent)
+        model = _build_from_config(run.config, run.entry(), overrides, framing)
     elif entry is not None and entry.folder is None and entry.config is not None:
         model = _build_from_config(load_config(entry.config, entry.options), entry, overrides)
     else:
@@ -223,7 +226,8 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> M
     run = open_run(path)
     state = checkpoint.load(run.checkpoint) if run.state is None else run.state
     with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
-        model = _build_from_config(run.config, run.entry(), overrides, state)
+        framing = read_framing(run.config, state, run.checkpoint.parent)
+        model = _build_from_config(run.config, run.entry(), overrides, framing)
     load_weights(
         model,
         drop_training_only(model, checkpoint.model_weights(state)),
@@ -256,11 +260,10 @@ def _build_from_config(
     cfg: Mapping[str, Any],
     entry: Entry,
     overrides: Mapping[str, Any] | None,
-    state: Mapping[str, Any] | None = None,
+    framing: Mapping[str, Any] | None = None,
 ) -> Model:
     """Return the untrained model of a training config, with the metadata that a package has."""
     pipeline = build_architecture(apply_overrides(get_architecture(cfg), overrides), entry.name)
-    framing = metadata.recall_framing(cfg, state or {})
     preprocess, keypoints = metadata.describe_model(pipeline, cfg, framing)
     return Model.from_pipeline(
         pipeline,
@@ -291,7 +294,7 @@ def _build_from_package(
         pipeline,
         entry=entry,
         keypoints=config["keypoints"],
-        preprocess=Preprocess.from_record(config["preprocess"]),
+        preprocess=Preprocess.from_record(read_package_framing(config)),
         package=replace(package, config=config, weights=bytearray(), golden=bytearray()),
     )
 

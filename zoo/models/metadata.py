@@ -7,26 +7,22 @@ import os
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
 from torch import nn
 
-from components.data.store.reader import FrameStore, is_prepared
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments as training_only_arguments
 from registry.config.init_from import split_reference
-from registry.config.input_size import get_image_size, is_size_left_to_data
+from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
-from registry.data.record_framing import measure_size
 from registry.errors import ConfigError
-from registry.framing import FRAMING_KEY, Framing, stated_framing, stated_options, unwrap_node
+from registry.io.run_record import read_framing
 from registry.plugins import find_plugin
 from registry.protocols import Pipeline
-from registry.runtime.precision import PRECISION_KEY
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
-from registry.typecheck import get_arguments, is_shipped
+from registry.typecheck import get_arguments
 from zoo._compat.import_paths import keep_old_names
 from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
@@ -227,51 +223,18 @@ def describe_model(
     Args:
         model: the pipeline.
         cfg: the resolved config that it was trained with.
-        framing: the record of its run; see :func:`recall_framing`.
+        framing: the record of its run; by default, what the config tells.
 
     Raises:
         ConfigError: datasets and rasterizers have different image sizes.
     """
     size = get_image_size(cfg)
     stated_size = list(size) if isinstance(size, tuple) else size
-    record = recall_framing(cfg, {}) if framing is None else framing
+    record = read_framing(cfg, {}) if framing is None else framing
     preprocess = {"image_size": stated_size, "fit": "stretch", **record}
     preprocess |= {**PREPROCESS, "frames": model.frames}
     count = probe_landmarks(model, preprocess["image_size"]).xy.shape[1]
     return preprocess, describe_keypoints(model, cfg, count)
-
-
-def recall_framing(cfg: Mapping[str, Any], state: Mapping[str, Any]) -> Framing:
-    """Return how the frames of a run were made.
-
-    Args:
-        cfg: its resolved config.
-        state: its checkpoint. If that has no record, as before release 0.8.0, this is what the
-            config tells, and the data if they still exist.
-    """
-    if FRAMING_KEY in state:
-        return dict(state[FRAMING_KEY])
-    record, node = stated_framing(cfg), cfg.get("data", {}).get("train")
-    frames = unwrap_node(node)
-    # A model must open whatever has become of its data, and a user's dataset may raise anything.
-    with suppress(Exception):
-        if frames.get("type") == "datasets/frames" and is_prepared(frames["root"]):
-            store = FrameStore(frames["root"], frames["image_size"], cache=False)
-            record = store.describe_fit() or record
-        elif frames.get("type") == "datasets/frames" and Path(frames["root"]).exists():
-            record = stated_options(node)  # what it does not state is its default
-        elif is_size_left_to_data(cfg) and _takes_own_pair(frames):
-            # Releases before 0.7.0, which store no precision, gave such a pair no meaning.
-            if "optimizer" in state and PRECISION_KEY not in state:
-                record["image_size"] = None
-            record |= measure_size(build(node, "data.train", "datasets"))
-    return record
-
-
-def _takes_own_pair(dataset: Mapping[str, Any]) -> bool:
-    """Return whether a user's dataset has a size of two numbers, whose order only it knows."""
-    is_oblong = isinstance(get_image_size({"data": {"train": dataset}}), tuple)
-    return is_oblong and not is_shipped(resolve(dataset["type"], "data.train"))
 
 
 def describe_coordinates(landmarks: Landmarks) -> dict[str, Any]:

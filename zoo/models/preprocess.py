@@ -124,6 +124,11 @@ class Preprocess:
         """OpenCV's border mode for `padding`."""
         return cv2.BORDER_REPLICATE if self.padding == "edge" else cv2.BORDER_CONSTANT
 
+    def choose_finder(self, finder: Any, subject: object) -> Any:
+        """Return the user's finder, or else the model's unless that cannot follow a ``subject``."""
+        ignores_subject = subject is not None and self.finder == {"type": "detectors/motion"}
+        return finder or (None if ignores_subject else self.finder)
+
     def __call__(self, images: Any) -> PreprocessedImages:
         """Resize one image, or several.
 

@@ -17,12 +17,15 @@ from registry.data import out_of_distribution
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
+from registry.io.run_record import RECORD_KEY, RunRecord, read_run_record
 
 RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
 ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written here, and not trained since
 
 
-def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folder: Path) -> None:
+def assemble_run(
+    model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folder: Path, name: str | None = None
+) -> None:
     """Write a run whose history is that of its network on the pixels; any scores are removed.
 
     Args:
@@ -30,6 +33,7 @@ def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folde
         cfg: the resolved config that builds it.
         pixel_run: the folder in which its ``encoder`` was trained.
         folder: of the run.
+        name: that of its recipe.
     """
     text, trained = json.dumps(cfg, indent=2), checkpoint.load(pixel_run / "last.pth")
     weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
@@ -51,14 +55,15 @@ def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folde
             unreliable |= {"detail", "landmark_spread"}
         quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
         out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
-    write_run(state, folder)
+    write_run(state, folder, replace(read_run_record(trained, pixel_run), config=name))
 
 
-def write_run(state: dict[str, Any], folder: Path) -> None:
-    """Write a checkpoint as ``last.pth``, and the config that it holds as ``config.json``."""
+def write_run(state: dict[str, Any], folder: Path, record: RunRecord) -> None:
+    """Write a checkpoint as ``last.pth``, with its ``config.json`` and ``record.json``."""
+    record.save(folder)
     with atomic_write(folder / "config.json") as temporary:  # both are replaced at one moment
         temporary.write_text(state["config"] + "\n", encoding="utf-8")
-        checkpoint.save(state, folder / "last.pth")
+        checkpoint.save({**state, RECORD_KEY: record.to_json()}, folder / "last.pth")
 
 
 def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, Any]:

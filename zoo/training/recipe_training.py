@@ -24,6 +24,7 @@ from registry.data.loader import LazyDatasets, collate, to_batch
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.io import checkpoint, provenance
+from registry.io.run_record import RunRecord
 from registry.runtime.device import select_device
 from registry.runtime.distributed import leave_together
 from registry.thresholds import THRESHOLDS_KEY
@@ -51,10 +52,11 @@ def train_recipe(
     resume: str | None = None,
     launcher: str = "none",
     device: str | None = None,
+    name: str | None = None,
 ) -> list[dict[str, Any]]:
     """Train the parts of a recipe beside ``work_dir``, and write their ensemble there as a run.
 
-    The arguments are as for :func:`registry.training.runner.train`.
+    The arguments are as for :func:`registry.training.runner.train`; ``name`` is for the record.
 
     Returns:
         The rows of its ``metrics.json``; none in the further processes of a distributed run.
@@ -86,12 +88,13 @@ def train_recipe(
                 return []
             if not is_finished:
                 provenance.update_record(work_dir, command="train", recipe=None)
-                _assemble(deepcopy(cfg), find_init_dirs(cfg, work_dir.parent)[pixels], work_dir)
+                pixel_run = find_init_dirs(cfg, work_dir.parent)[pixels]
+                _assemble(deepcopy(cfg), pixel_run, work_dir, name)
                 provenance.update_record(work_dir, recipe=cfg)
             return _score(work_dir)
 
 
-def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path) -> None:
+def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path, name: str | None = None) -> None:
     """Write the run of a config with an empty ``train.init``, whose parts need no training.
 
     Raises:
@@ -111,7 +114,8 @@ def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path) -> None:
             raise ConfigError(f"{work_dir} holds a run of another config. Give another --work-dir.")
         provenance.update_record(work_dir, command="train")
         weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
-        write_run({"iteration": 0, "config": json.dumps(cfg, indent=2), "model": weights}, work_dir)
+        state = {"iteration": 0, "config": json.dumps(cfg, indent=2), "model": weights}
+        write_run(state, work_dir, RunRecord(config=name))
 
 
 def _try_recipe(cfg: Mapping[str, Any], work_dir: Path) -> list[Stage]:
@@ -134,18 +138,18 @@ def _try_recipe(cfg: Mapping[str, Any], work_dir: Path) -> list[Stage]:
     return stages
 
 
-def _assemble(cfg: dict[str, Any], pixel_run: Path, work_dir: Path) -> None:
+def _assemble(cfg: dict[str, Any], pixel_run: Path, work_dir: Path, name: str | None) -> None:
     """Write the run of a recipe whose parts are trained, with all that is calibrated in it."""
     model = build_model(cfg)
     cfg, _ = load_initial_weights(model, cfg, work_dir.parent, initial_weights)
     crops = LazyDatasets(parse_section(cfg, "data"))("train")
     cfg["keypoint_names"] = list(cfg.get("keypoint_names") or crops.keypoint_names)
     cfg["model"]["calibration"] = _calibrate_scores(model.eval().to(select_device()), crops)
-    assemble_run(model.cpu(), cfg, pixel_run, work_dir)
+    assemble_run(model.cpu(), cfg, pixel_run, work_dir, name)
     if file := cfg.get("presence_frames"):
         presence = {"min_presence": _calibrate_presence(work_dir, Path(file))}
         cfg["model"][THRESHOLDS_KEY] = (cfg["model"].get(THRESHOLDS_KEY) or {}) | presence
-        assemble_run(model, cfg, pixel_run, work_dir)
+        assemble_run(model, cfg, pixel_run, work_dir, name)
 
 
 def _calibrate_scores(model: Ensemble, crops: Any) -> list[float]:

@@ -14,16 +14,15 @@ from typing import Any
 import numpy as np
 
 from components.data.figure_rendering.skeleton import read_skeleton
-from registry._compat.former_recipe import config_to_start
 from registry.build import build, resolve
-from registry.composition.failure_notes import get_failure
+from registry.composition.inferences import get_inferences
 from registry.config.loader import load_config
-from registry.config.swaps import get_notes
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
 from registry.training.job import Job
 from registry.training.trial.dry_run import dry_run
+from registry.training.trial.preflight import config_to_start
 from zoo.errors import ZooError
 from zoo.models.installed import UNKNOWN_LICENSE
 from zoo.models.publishing.package_run import package_run
@@ -98,7 +97,7 @@ def rehearsal_config(
 
 def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
     """Return a rehearsal's config; without its metrics, if they need more than figures have."""
-    if "evaluate" not in cfg or get_failure(get_notes(cfg)):  # the run explains a misfit
+    if "evaluate" not in cfg or get_inferences(cfg, "failure"):  # the run explains a misfit
         return cfg
     try:
         dry_run(config_to_start(cfg))

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 from components.hooks.stopwatch import TimingFinished
-from registry._compat.former_recipe import config_to_start
 from registry.config.files import config_name
 from registry.config.loader import load_config
 from registry.config.option_values import split_at_commas
@@ -30,6 +29,7 @@ from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
 from registry.training.trial.dry_run import dry_run
+from registry.training.trial.preflight import config_to_start
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.models.runs import training_seconds
 from zoo.reports.html_pages import write_text
@@ -252,7 +252,9 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
         )
         cfg = _scale_iterations(cfg, MAIN_STAGE, run.seconds / full_seconds, step_times)
         work_dir = run.folder / MAIN_STAGE
-        job = train_and_evaluate(cfg, work_dir, resume="auto", find_weights=initial_weights)
+        job = train_and_evaluate(
+            cfg, work_dir, resume="auto", find_weights=initial_weights, source=run.config
+        )
         label_free = score_without_labels(job.evaluated(), cfg, job.datasets, job._start)
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")

@@ -246,9 +246,7 @@ class FrameStore:
         videos = [file for file in recordings if file.is_file() and is_video(file)]
         if background := find_background([*filter(None, files), *videos]):
             record["background"] = background
-        if finder := self._describe_finder():
-            record["finder"] = finder
-        return record
+        return record | self.describe_finder()
 
     @property
     def has_images(self) -> bool:
@@ -481,16 +479,26 @@ class FrameStore:
         row = self._optional_row("subjects", "camera", "frame", int(self._clips["first"][clip]) + t)
         return None if row is None or row[0] is None else np.frombuffer(row[0], "<f8").reshape(3, 3)
 
-    def _describe_finder(self) -> dict[str, Any] | None:
-        """Return the config of the finder that was chosen, or that all clips came from."""
+    @property
+    def finders(self) -> list[str]:
+        """The names of the subject finders that have cropped its clips."""
         if self.crop_scale is None:
-            return None
-        if chosen := self.about.get("options", {}).get("finder"):
-            return dict(chosen)
+            return []
         findings = filter(None, map(self.finding, range(len(self._clips))))
-        names = {finding["finder"] for finding in findings}
-        # a model of a static camera may later meet a moving one, so it leaves the choice open
-        return {"type": names.pop()} if len(names) == 1 and MOTION_FINDER not in names else None
+        names = sorted({finding["finder"] for finding in findings})
+        return names or [MOTION_FINDER]  # before 0.8.0, it was the only one and went unnamed
+
+    def describe_finder(self) -> Framing:
+        """Return the ``finder`` that crops a recording like its clips; nothing for the default."""
+        names = self.finders
+        if names and (chosen := self.about.get("options", {}).get("finder")):
+            return {"finder": dict(chosen)}
+        findings = list(filter(None, map(self.finding, range(len(self._clips)))))
+        is_static = findings and not any(finding.get("camera_moves") for finding in findings)
+        # The default crops a static camera's clips alike, and also serves a moving one.
+        if len(names) != 1 or (names == [MOTION_FINDER] and is_static):
+            return {}
+        return {"finder": {"type": names[0]}}
 
     def recording_size(self, clip: int) -> tuple[int, int] | None:
         """Return (width, height) of a clip's original frames; None if unknown or not constant."""

@@ -38,6 +38,7 @@ from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
 from registry.io.folders import claim_folder
 from registry.io.locks import is_stale
+from registry.io.provenance import RELEASE
 from registry.raw import RawClip
 from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
@@ -226,7 +227,8 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
             database.execute("BEGIN")
             for statement in TABLES.strip().split(";\n"):
                 database.execute(statement.removesuffix(";"))
-            rows = [(key, json.dumps(value)) for key, value in about.items()]
+            facts = {**about, "release": RELEASE}
+            rows = [(key, json.dumps(value)) for key, value in facts.items()]
             database.executemany("INSERT INTO about VALUES (?, ?)", rows)
             for statement in OPTIONAL_TABLES:
                 database.execute(statement)

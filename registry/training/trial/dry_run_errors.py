@@ -8,11 +8,13 @@ from contextlib import contextmanager
 from typing import Any
 
 from registry.composition.alternatives import find_misfit, with_suggestions
-from registry.composition.failure_notes import get_failure
+from registry.composition.inferences import (
+    get_inferences,
+)
 from registry.composition.misfit import MisfitError, find_parts
 from registry.composition.other_sizes import BuildModule, replace_size, round_size, suggest_sizes
 from registry.config.input_size import get_image_size
-from registry.config.swaps import get_notes, get_probe_size
+from registry.config.swaps import get_probe_size
 from registry.errors import (
     GPU_MEMORY_ADVICE,
     ConfigError,
@@ -34,18 +36,18 @@ def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
         if as_run_error(error) or not (size := get_probe_size(cfg)):
             raise
         if isinstance(error, InterfaceError) and error.path in find_parts(cfg["model"]):
-            raise with_suggestions(error, [error.path], cfg, size, get_notes(cfg)) from error
+            raise with_suggestions(error, [error.path], cfg, size) from error
         misfit = find_misfit(cfg, size)
         if misfit is not None and misfit.is_stated and not _fits_at_rounded_size(cfg, size):
             raise _name_alternatives(misfit, cfg, size) from error
-        cause = get_failure(get_notes(cfg))
+        cause = next((row["error"] for row in get_inferences(cfg, "failure")), "")
         if cause and type(error) is ConfigError and str(error) not in cause:
             raise ConfigError(f"{error} Its sizes could not be worked out: {cause}") from error
         raise
 
 
 def _name_alternatives(misfit: MisfitError, cfg: Mapping[str, Any], size: ImageSize) -> ConfigError:
-    return with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size, get_notes(cfg))
+    return with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size)
 
 
 def _fits_at_rounded_size(cfg: Mapping[str, Any], size: ImageSize) -> bool:

@@ -3,31 +3,45 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_start, replaces_random_vgg
+from mmengine.dist import all_gather_object
+
+from registry._compat.configs import former_losses
 from registry.build import build, build_model, is_component, resolve
+from registry.composition.inferences import (
+    get_notes,
+)
 from registry.config.edits import walk
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import is_recipe, parse_section
-from registry.config.swaps import get_notes
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import provenance
-from registry.io.downloads import MissingWeightsError
+from registry.io.downloads import MissingWeightsError, hub_file
 from registry.runtime.distributed import show_status
 from registry.training.engine.custom_hooks import build_hooks
 from registry.training.engine.dashboards import Dashboards
-from registry.training.initial_weights import FindWeights, InitialWeights, load_initial_weights
+from registry.training.initial_weights import (
+    FindWeights,
+    InitialWeights,
+    load_initial_weights,
+    match_initial_weights,
+)
 from registry.training.stages import Stage, find_init_dirs
 from registry.training.trial.dry_run import dry_run
 from registry.typecheck import get_arguments
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
 SECTIONS = ("model", "losses", "evaluate", "data")
+RESNET_REPO = "timm/resnet18.a1_in1k"
+OFFLINE_MESSAGE = (
+    "losses: ResNet-18 is not cached and cannot be downloaded, so the loss uses random filters; "
+    "for its pretrained ones, connect once and train in a new folder"
+)
 
 
 def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None) -> None:
@@ -44,6 +58,10 @@ def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None)
             the data of a trained init config have changed.
     """
     first, *waiting = stages
+    for stage in filter(lambda each: each.is_new, stages):
+        planned = {each.work_dir: each.cfg for each in stages}
+        pending = {name: planned[folder] for name, folder in stage.pending.items()}
+        stage.cfg = match_initial_weights(stage.cfg, stage.init_root, find_weights, pending)
     if stages[-1].is_new:
         _check_init_data(stages[-1].cfg, stages[-1].init_root)
     for stage in reversed(stages):  # a mistake that they share is reported under the user's own key
@@ -146,3 +164,26 @@ def _pretrained_components(section: Any, name: str) -> Iterator[tuple[str, Any, 
             source = node.get(argument, getattr(parameters.get(argument), "default", None))
             if isinstance(source, str) and source != "random":
                 yield path, node, argument
+
+
+def replaces_random_vgg(node: Any) -> bool:
+    """Return whether a loss has the ResNet-18 that a shipped config took in place of its VGG."""
+    is_resnet = isinstance(node, Mapping) and node.get("weights") == f"hf:{RESNET_REPO}"
+    return is_resnet and former_losses({"losses": {"loss": node}}) is not None
+
+
+def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return ``cfg`` or, if its ResNet-18 is unavailable, a copy with the former random VGG.
+
+    The caller must then show `OFFLINE_MESSAGE`. All processes of a job get the same answer.
+    """
+    losses = cfg.get("losses") or {}
+    replaced = {key: node for key, node in losses.items() if replaces_random_vgg(node)}
+    if not replaced:
+        return cfg
+    file = None
+    with suppress(MissingWeightsError):
+        file = hub_file(RESNET_REPO, None, "model.safetensors")
+    if all(all_gather_object(file is not None)):
+        return cfg
+    return {**cfg, "losses": {**losses, **(former_losses({"losses": replaced}) or {})}}

@@ -91,7 +91,7 @@ def test_a_swap_keeps_the_number_that_a_child_or_a_saved_config_has_chosen(load)
 def test_a_run_that_began_with_the_default_number_resumes_with_it(load, tmp_path):
     former = load(OWN.format(IMM))
     former["model"]["encoder"] = IMM
-    del former["worked_out"]
+    del former["worked_out"], former["inferred_values"]
     with pytest.warns(UserWarning, match="finds 16 landmarks"):
         train(former, tmp_path / "run")
     job = train(load(OWN.format(IMM), {"train.iterations": 2}), tmp_path / "run", resume="auto")
@@ -107,6 +107,7 @@ def test_a_run_keeps_a_head_that_was_once_inserted_but_no_other_difference(load)
     head = dict(type="encoders/head", map_channels=6, out_channels=16)
     stored["model"]["encoder"] = head | {"encoder": stored["model"]["encoder"]}
     stored["model"]["decoder"]["num_landmarks"] = 16
+    stored.pop("inferred_values", None)
     stored["worked_out"] = [
         "model.encoder: encoders/head is put on encoders/imm, with map_channels=6, out_channels=16",
         "model.decoder.num_landmarks = 16, worked out from its neighbours",

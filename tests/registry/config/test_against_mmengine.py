@@ -119,6 +119,7 @@ def test_bases_and_options_give_mmengines_config_or_an_error_with_the_cause(tmp_
         try:
             loaded = plain(load_config(file, parse_options(words)))
             loaded.pop("worked_out", None)  # notes on this model, which lacks parts
+            loaded.pop("inferred_values", None)
             assert loaded == expected, (seed, words)
             outcomes["equal"] += 1
         except ConfigError as error:

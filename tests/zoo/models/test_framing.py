@@ -19,10 +19,10 @@ import zoo
 from components.data.media.transparency import find_background, warn_of_video_alpha
 from registry.framing import stated_framing
 from registry.io import checkpoint
+from registry.io.run_record import read_framing
 from tests.support.journey.recordings import as_video, make_frames
 from zoo.cli.app import main
 from zoo.models.export import METADATA_KEY
-from zoo.models.metadata import recall_framing
 from zoo.models.preprocess import Preprocess
 from zoo.package.schema import check_config
 from zoo.rendering.edit_pose import Editor
@@ -233,7 +233,7 @@ def test_an_earlier_run_does_not_take_the_fit_of_its_test_set():
     write_frames()
     frames = {"type": "datasets/frames", "root": "clips", "image_size": 32}
     cfg = {"data": {"train": frames, "test": frames | {"fit": "pad"}}}
-    assert recall_framing(cfg, {}) == {}
+    assert read_framing(cfg, {}) == {}
 
 
 @pytest.mark.slow

@@ -22,6 +22,7 @@ from registry import ConfigError, load_config
 from registry.build import build_model
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.io import checkpoint, provenance
+from registry.io.run_record import read_run_record
 from tests.support.hub_server import serve, unreachable
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
@@ -163,13 +164,13 @@ def test_scores_become_rows_with_their_protocol(package):
         (["NVIDIA A100-SXM4-40GB"] * 2, "NVIDIA A100-SXM4-40GB"),
         (["8 x Tesla T4", "cpu"], "8 x Tesla T4, then CPU (4 threads)"),
         (["mps:0"], "Apple GPU (MPS)"),
-        ([], "not recorded"),
+        ([], ""),
     ],
 )
-def test_the_hardware_is_that_of_the_log(tmp_path, devices, expected):
+def test_the_hardware_of_an_earlier_run_is_that_of_its_log(tmp_path, devices, expected):
     line = "10:00:00 run: 1 M trained parameters on {}, 4 thread(s), torch 2.6.0, 2 GB so far\n"
     (tmp_path / "log.txt").write_text("".join(map(line.format, devices)))
-    assert package_run._describe_hardware(tmp_path / "log.txt") == expected
+    assert ", then ".join(read_run_record({"model": {}}, tmp_path).hardware) == expected
 
 
 def test_the_history_of_the_run(package):

@@ -18,13 +18,14 @@ from components.ops.stats.ridge import cross_validation_groups, fit_by_visibilit
 from registry.build import build_model
 from registry.data import out_of_distribution
 from registry.errors import ConfigError
-from registry.io import checkpoint
-from registry.io.atomic import atomic_write
+from registry.framing import FRAMING_KEY
+from registry.io.run_record import RunRecord, read_framing
 from registry.type_aliases import Array
 from zoo.fewshot.labels.label_table import locate_frames
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
+from zoo.training.assembly import write_run
 
 
 def load_landmark_model(ref: str | Path) -> Model:
@@ -108,12 +109,11 @@ class LinearProbe:
         weights = {f"pipeline.{key}": value for key, value in pipeline.state_dict().items()}
         text = json.dumps(cfg, indent=2)
         folder.mkdir(parents=True, exist_ok=True)
-        checkpoint.save({"iteration": 1, "config": text, "model": weights}, folder / "last.pth")
         out_of_distribution.save_ood_detector(
             out_of_distribution.fit_ood_detector(pipeline, cfg), folder
         )
-        with atomic_write(folder / "config.json") as temporary:
-            temporary.write_text(text + "\n", encoding="utf-8")
+        state = {"iteration": 1, "config": text, "model": weights}
+        write_run(state | {FRAMING_KEY: read_framing(cfg, {})}, folder, RunRecord())
 
     def _build_config(self) -> dict[str, Any]:
         node, outer = describe_as_part(self.ref, self.model.package, "image_pipeline")

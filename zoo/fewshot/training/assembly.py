@@ -144,7 +144,7 @@ class Assembler:
                 model.tracker = build(node, "model.tracker", "trackers")
         if choice.feature_weight:
             cfg["image_size"] = cfg["data"]["train"]["image_size"] = 2 * plan.store.image_size
-        assemble_run(model, cfg, stage, folder)
+        assemble_run(model, cfg, stage, folder, plan.recipe.file.stem)
 
     def _model_section(self, choice: EnsembleConfig, num_heads: int) -> dict[str, Any]:
         """Return the config of the model without detector and tracker."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import math
-import re
 import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -21,6 +20,10 @@ from torch import nn
 from components.data.media.synthetic import NOTE, png_metadata
 from registry._compat.corrected_recipes import config_of_model
 from registry.build import resolve
+from registry.composition.inferences import (
+    INFERRED_KEY,
+    NOTES_KEY,
+)
 from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
 from registry.data import out_of_distribution
@@ -28,6 +31,7 @@ from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint, provenance
+from registry.io.run_record import read_framing, read_run_record
 from registry.io.start_weights import read_start
 from registry.roles import ROLES
 from registry.runtime import shell
@@ -35,13 +39,14 @@ from registry.training.initial_weights import CREDITS_KEY
 from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
-from zoo.models.metadata import find_local_modules, recall_framing
+from zoo.models.metadata import find_local_modules
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
 from zoo.models.runs import describe_fit, training_seconds
 from zoo.package import schema
 from zoo.package import writer as package_writer
 
+DERIVED_KEYS = ("origins.", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
 MAX_PREVIEW_BYTES = 100_000
 COPIED_RESULT_KEYS = ("protocol", "metric", "unit", "value", "n", "crop", "higher_is_better")
 SYNTHETIC_DATASETS = ("datasets/puppets", "datasets/standin")  # their images are free to publish
@@ -78,7 +83,7 @@ def package_run(
         image: PNG for the card; default: an image from the run if its test data are generated,
             since photographs may not be free to publish.
         hardware, commit: what it was trained on, and the library's commit; default: what the
-            run's log names, and the current commit.
+            run's record names, and the current commit.
         embed_backbone, repo_id, overwrite, **save_options: as for ``zoo.save``.
 
     Raises:
@@ -99,8 +104,11 @@ def package_run(
         )
     name = name or (repo_id or work_dir.resolve().name).split("/")[-1].replace("_", "-")
     schema.check_name(name, "name")
+    saved = checkpoint.load(checkpoint_file)
+    record = read_run_record(saved, work_dir)
     entries = index.all_entries()
-    entry = entries.get(name) or entries.get(work_dir.resolve().name.replace("_", "-"))
+    names = (n.replace("_", "-") for n in (name, record.config or "", work_dir.resolve().name))
+    entry = next(filter(None, map(entries.get, names)), None)
     if metrics and not Path(metrics).is_file():
         raise ConfigError(
             f"there are no scores '{metrics}'. Write them: keypoint-zoo evaluate "
@@ -146,7 +154,6 @@ def package_run(
             f"({error!r}). Write them again: keypoint-zoo evaluate "
             f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
-    saved = checkpoint.load(checkpoint_file)
     bases = {Path(source).name for source in init_sources(cfg)}  # without the author's folders
     training = {
         "dataset": train_data["id"],
@@ -154,7 +161,11 @@ def package_run(
         "steps": int(saved.get("iteration", 0)),
         "selection": checkpoint_file.stem,
         "seed": cfg["train"].get("seed", 0),
-        "hardware": hardware or _describe_hardware(work_dir / "log.txt"),
+        "hardware": hardware or ", then ".join(record.hardware) or "not recorded",
+        "release": record.release,
+        "config_name": record.config,
+        "inferred": _redact_paths(record.inferred),
+        "finders": list(record.finders),
         "seconds": round(seconds) if (seconds := training_seconds(work_dir)) else None,
         "config": config.name if config is not None else None,
         "overrides": overrides,
@@ -168,9 +179,9 @@ def package_run(
         dest,
         name=name,
         cfg=cfg,
-        framing=recall_framing(cfg, saved),
+        framing=read_framing(cfg, saved, work_dir),
         evaluation=evaluation,
-        training={key: value for key, value in training.items() if value not in (None, {})},
+        training={key: value for key, value in training.items() if value not in (None, {}, [])},
         ood_detector=out_of_distribution.load_ood_detector(work_dir / "usual.json"),
         dtype=dtype,
         embed_backbone=embed_backbone,
@@ -298,8 +309,8 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
     actual = dict(flatten(cfg))
     keys = [
         key
-        for key in {**expected, **actual}  # options of init configs follow from the others
-        if actual.get(key) != expected.get(key) and not key.startswith(("origins.", CREDITS_KEY))
+        for key in {**expected, **actual}
+        if actual.get(key) != expected.get(key) and not key.startswith(DERIVED_KEYS)
     ]
     options = {key: actual.get(key) for key in keys}
     added = [key for key in keys if _is_new_part(key, expected)]
@@ -350,16 +361,6 @@ def _describe_dataset(
         else frames.get("type", "none").split("/")[-1]
     )
     return {"id": name, "split": frames.get("split")}
-
-
-def _describe_hardware(log: Path) -> str:
-    """Return the devices that the log names, in order; this machine may be another one."""
-    text = log.read_text("utf-8", "replace") if log.is_file() else ""
-    devices = []
-    for device, threads in re.findall(r"parameters on (.+), (\d+) thread\(s\)", text):
-        cpu = f"CPU ({threads} thread{'' if threads == '1' else 's'})"
-        devices.append(re.sub(r"\bmps(:0)?$", "Apple GPU (MPS)", re.sub(r"\bcpu$", cpu, device)))
-    return ", then ".join(dict.fromkeys(devices)) or "not recorded"
 
 
 def _library_commit() -> str | None:

@@ -1,0 +1,85 @@
+"""How a run was made. Its checkpoints hold this record, and ``record.json`` shows it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, fields
+from pathlib import Path
+from typing import Any
+
+from registry._compat import old_records
+from registry.errors import ConfigError
+from registry.framing import FRAMING_KEY, Framing
+from registry.io.atomic import atomic_write
+from registry.io.provenance import RELEASE
+from registry.typecheck import check_arguments
+
+RECORD_KEY = "record"  # of a checkpoint
+RECORD_FILE = "record.json"
+
+
+@dataclass
+class RunRecord:
+    """The facts of a run that its settings and weights do not tell.
+
+    Attributes:
+        release: the one that began it; None if that was before 0.9.0.
+        config: the name of its config; None if it was given as resolved values.
+        inferred: what was worked out for that; see :mod:`registry.composition.inferences`.
+        finders: the subject finders that have cropped its training frames.
+        hardware: the devices that have trained it, in order.
+        manual_counters: the paths of the step counters that the user's code advances.
+        findings: what its checks have found.
+    """
+
+    release: str | None = RELEASE
+    config: str | None = None
+    inferred: Sequence[Mapping[str, Any]] = ()
+    finders: Sequence[str] = ()
+    hardware: Sequence[str] = ()
+    manual_counters: Sequence[str] = ()
+    findings: Sequence[Mapping[str, Any]] = ()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether this release has chosen all values of the config."""
+        # resolved values, and those of initial weights, may come from any release
+        is_own = all(r.get("code") not in ("init_value", "init_uncorrected") for r in self.inferred)
+        return self.release == RELEASE and self.config is not None and is_own
+
+    def to_json(self) -> str:
+        """Return the text that checkpoints and ``record.json`` hold."""
+        return json.dumps(asdict(self), indent=2)
+
+    def save(self, folder: Path) -> None:
+        """Write ``record.json``."""
+        with atomic_write(folder / RECORD_FILE) as temporary:
+            temporary.write_text(f"{self.to_json()}\n", encoding="utf-8")
+
+
+def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:
+    """Return the record of a checkpoint of any release, which lies in ``folder``.
+
+    Raises:
+        ConfigError: it is damaged.
+    """
+    if RECORD_KEY not in state:
+        return RunRecord(release=None, **old_records.read_run(state, folder))
+    try:
+        stored = json.loads(state[RECORD_KEY])
+        # a later release may record more
+        values = {f.name: stored[f.name] for f in fields(RunRecord) if f.name in stored}
+        check_arguments(RunRecord, values, RECORD_KEY)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise ConfigError(f"a checkpoint in {folder} has a damaged record. Use another.") from error
+    return RunRecord(**values)
+
+
+def read_framing(
+    cfg: Mapping[str, Any], state: Mapping[str, Any], folder: Path | None = None
+) -> Framing:
+    """Return how the frames of a run were made; with an empty ``state``, those of a config."""
+    if RECORD_KEY in state and FRAMING_KEY in state:
+        return dict(state[FRAMING_KEY])
+    return old_records.read_framing(cfg, state, folder)
