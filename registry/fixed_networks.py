@@ -15,6 +15,7 @@ from torch.overrides import TorchFunctionMode
 
 from registry.build import build, build_initialized
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.initialization import get_checkpoints
 from registry.roles import LOSSES
 
@@ -31,10 +32,11 @@ def freeze_evaluating_networks(losses: Mapping[str, nn.Module]) -> Iterator[str]
         for parameter in trainable:
             parameter.requires_grad_(False)
         if trainable:
-            yield (
-                f"losses.{name} has a network in evaluation mode, whose parameters are therefore "
+            message = (
+                "losses.{name} has a network in evaluation mode, whose parameters are therefore "
                 "not trained. Freeze them with requires_grad_(False), or remove its eval()."
             )
+            yield Finding("frozen_loss_network", message, name=name)
 
 
 def freeze_pretrained_networks(
@@ -76,10 +78,11 @@ class _DefaultGenerator(TorchFunctionMode):
 
 
 def _describe(path: str, key: str) -> str:
-    return (
-        f"{path}: the network '{key}' has pretrained or fixed weights, which are therefore not "
+    message = (
+        "{path}: the network '{key}' has pretrained or fixed weights, which are therefore not "
         "trained. Freeze it with requires_grad_(False), or name it in the loss's trained_parts."
     )
+    return Finding("frozen_loss_network", message, path=path, key=key)
 
 
 def _is_trainable(module: nn.Module) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import re
-import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
@@ -17,6 +16,7 @@ from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
 from registry.errors import ConfigError, format_error
+from registry.findings import Finding, warn
 from registry.legacy_weights import legacy_files_in_mmengine
 from registry.optional_methods import accepts
 
@@ -133,11 +133,11 @@ def _has_init(module: nn.Module, path: str) -> bool:
         for node in nodes:
             WEIGHT_INITIALIZERS.build({k: v for k, v in node.items() if k != "override"})
     except (AssertionError, KeyError, TypeError, ValueError):
-        warnings.warn(
-            f"{path}.init_cfg is not applied, since {dict(node)} is no initialiser of mmengine. "
-            "Unless the module applies it itself, correct its type and arguments.",
-            stacklevel=2,
+        message = (
+            "{path}.init_cfg is not applied, since {node} is no initialiser of mmengine. Unless "
+            "the module applies it itself, correct its type and arguments."
         )
+        warn(Finding("unknown_initializer", message, path=path, node=dict(node)), stacklevel=2)
         return False
     return bool(nodes)
 
@@ -190,7 +190,8 @@ def _check_pretrained(
         may_have_read = hasattr(module, "init_weights") or loaded.find(module)
         if isinstance(module, BaseModule) or not may_have_read:
             raise ConfigError(message)
-        warnings.warn(f"{message} Ignore this if the module loads the file itself.", stacklevel=2)
+        template = "{problem} Ignore this if the module loads the file itself."
+        warn(Finding("unused_checkpoint", template, problem=message), stacklevel=2)
 
 
 @contextmanager

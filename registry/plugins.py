@@ -25,6 +25,7 @@ from pathlib import Path
 from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, format_error
+from registry.findings import Finding, warn
 
 ENTRY_POINT_GROUP = "keypoint_zoo.components"
 
@@ -36,7 +37,8 @@ def _components() -> dict[str, list[EntryPoint]]:
     try:
         entries = list(entry_points(group=ENTRY_POINT_GROUP))
     except Exception as error:  # broken metadata of a distribution; our own names still work
-        warnings.warn(f"plugins cannot be listed: {format_error(error)}", stacklevel=2)
+        message = "plugins cannot be listed: {error}"
+        warn(Finding("broken_plugin", message, error=format_error(error)), stacklevel=2)
         return by_name
     for entry in entries:
         providers = by_name.setdefault(entry.name, [])
@@ -173,7 +175,7 @@ def try_import(module: str, saved_dirs: Iterable[Path] = ()) -> bool:
     try:
         import_local([module], saved_dirs)
     except ConfigError as error:
-        warnings.warn(f"{error}", stacklevel=2)
+        warn(Finding("broken_plugin", "{error}", error=error), stacklevel=2)
         return False
     return True
 

@@ -160,7 +160,8 @@ class Role(Registry):  # type: ignore[misc]
         for name in names or [module.__name__]:
             adapt_component(name, module, self.get, self.name)
         for name, value in role_defaults(self.name).items():
-            if not hasattr(module, name) and (is_built_in(module) or name not in LATER_DEFAULTS):
+            is_later = name in LATER_DEFAULTS and not callable(value)
+            if not hasattr(module, name) and (is_built_in(module) or not is_later):
                 setattr(module, name, value)
 
     @property

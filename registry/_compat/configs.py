@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
@@ -12,6 +11,7 @@ from typing import Any
 
 from registry._compat import tables
 from registry.errors import ConfigError
+from registry.findings import Finding, warn
 
 Groups = Sequence[tuple[str, int]]
 
@@ -188,14 +188,14 @@ def has_regressors_muon(cfg: Mapping[str, Any]) -> bool:
 
 
 def with_adam_settings(
-    cfg: Mapping[str, Any], written: Collection[str], *, warn: bool
+    cfg: Mapping[str, Any], written: Collection[str], *, warns: bool
 ) -> dict[str, Any]:
     """Return the puppets' regressor with the settings of 0.5.0 in place of those tuned for Muon.
 
     Args:
         cfg: that config, or one that derives from it.
         written: dotted keys that the user has set, which stay.
-        warn: name the changes, as a program may have assigned a value that was there already.
+        warns: name the changes, as a program may have assigned a value that was there already.
     """
     train = dict(cfg["train"])
     changes = []
@@ -207,11 +207,15 @@ def with_adam_settings(
         else:
             train[key] = deepcopy(former)
             changes.append(f"train.{key}={former}")
-    if warn and changes:
-        warnings.warn(
-            f"{tables.REGRESSOR} is tuned for Muon, and without it takes {', '.join(changes)}. To "
-            "keep the values that it has, remove 'muon' and 'betas' from its section 'train'.",
-            stacklevel=1,
+    if warns and changes:
+        message = (
+            "{config} is tuned for Muon, and without it takes {changes}. To keep the values that "
+            "it has, remove 'muon' and 'betas' from its section 'train'."
+        )
+        warn(
+            Finding(
+                "retuned_optimizer", message, config=tables.REGRESSOR, changes=", ".join(changes)
+            )
         )
     return {**cfg, "train": train}
 

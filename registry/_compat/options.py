@@ -39,7 +39,7 @@ def without_regressors_muon(
     if not _replaces_regressors_muon(cfg, files, options):
         return cfg
     written = {key for edit in edits for key in edit.written}
-    return compat.with_adam_settings(cfg, written, warn=not files and not options)
+    return compat.with_adam_settings(cfg, written, warns=not files and not options)
 
 
 def _replaces_regressors_muon(

@@ -58,7 +58,7 @@ def as_stored(cfg: Config, stored: Config, is_current: bool) -> tuple[Config, li
         # check_resumable reports a config that cannot be read
         with suppress(TypeError, ValueError, LookupError, AttributeError, RecursionError):
             if (former := restore(cfg, translate_config(stored))) is not cfg:
-                notes.append(Finding("earlier_settings", MESSAGES[restore], "note"))
+                notes.append(Finding("earlier_settings", MESSAGES[restore], "info"))
                 cfg = former
     return cfg, notes
 
@@ -71,7 +71,7 @@ def config_to_resume(cfg: Config, state: Config, is_current: bool) -> tuple[Conf
     if ignored:
         cfg = {key: value for key, value in cfg.items() if key not in ignored}
     cfg, notes = as_stored(cfg, stored, is_current)
-    return cfg, [*(Finding("earlier_settings", IGNORED, "note", key=k) for k in ignored), *notes]
+    return cfg, [*(Finding("earlier_settings", IGNORED, "info", key=k) for k in ignored), *notes]
 
 
 def with_trained_arguments(cfg: Config, key: str, trained: Any) -> Config:

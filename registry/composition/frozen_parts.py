@@ -10,6 +10,7 @@ from torch import Tensor, nn
 
 from registry.build import is_component, resolve
 from registry.composition.misfit import find_parts, get_node
+from registry.findings import Finding
 from registry.framing import has_same_geometry, summarize
 from registry.typecheck import get_arguments
 
@@ -29,9 +30,12 @@ def describe_random_parts(
             is_loaded = [id(parameter) in loaded_ids for parameter in modules[key].parameters()]
             if is_loaded.count(False) > is_loaded.count(True):
                 random.append(key)
+    message = (
+        "{key} is frozen, and so keeps its random weights. Name trained ones in train.init.{part}, "
+        "or in its argument weights if it has one."
+    )
     return [
-        f"warning: {key} is frozen, and so keeps its random weights. Name trained ones in "
-        f"train.init.{key.removeprefix('model.')}, or in its argument weights if it has one."
+        Finding("frozen_random_part", message, key=key, part=key.removeprefix("model."))
         for key in random
     ]
 
@@ -66,7 +70,8 @@ def describe_changed_part(
             f"{key} gets frames that are {summarize(framing)}, but those of {source.name} were "
             f"{summarize(learned)}"
         )
-    return [f"warning: {change}. That part is frozen, so it cannot adapt." for change in changes]
+    message = "{change}. That part is frozen, so it cannot adapt."
+    return [Finding("frozen_part_changed", message, change=change) for change in changes]
 
 
 def _iter_differences(own: Any, other: Any, path: str) -> Iterator[tuple[str, Any, Any]]:

@@ -8,6 +8,7 @@ from typing import Any
 from registry.build import resolve
 from registry.composition.draft import Draft
 from registry.composition.misfit import find_parts, get_node
+from registry.findings import Finding
 from registry.typecheck import is_shipped
 
 COUNT_ARGUMENTS = ("num_landmarks", "out_channels", "num_keypoints")
@@ -57,13 +58,15 @@ def describe_wrong_count(cfg: Mapping[str, Any], count: int) -> str:
     """Return a warning if a model that finds ``count`` landmarks was meant to have other K."""
     expected = count_landmarks(cfg)
     if expected and not count and not is_shipped(resolve(cfg["model"]["type"], "model")):
-        return (
-            f"num_landmarks is {expected}, but the model finds no landmarks in images. Unless it "
+        message = (
+            "num_landmarks is {expected}, but the model finds no landmarks in images. Unless it "
             "only generates, give it an encoder and a bottleneck, or a method find_landmarks."
         )
+        return Finding("no_landmarks", message, expected=expected)
     if not expected or count in (0, expected, *find_chosen_counts(cfg)):
         return ""
-    return (
-        f"num_landmarks is {expected}, but the model finds {count} landmarks. Give its encoder "
-        f"the argument that sets the number of its maps, or set num_landmarks={count}."
+    message = (
+        "num_landmarks is {expected}, but the model finds {count} landmarks. Give its encoder the "
+        "argument that sets the number of its maps, or set num_landmarks={count}."
     )
+    return Finding("landmark_count", message, expected=expected, count=count)

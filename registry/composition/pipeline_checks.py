@@ -14,6 +14,7 @@ from registry.composition.landmark_count import describe_wrong_count
 from registry.composition.misfit import get_node
 from registry.composition.published import build_as_published, find_training_parts
 from registry.errors import ConfigError, format_error
+from registry.findings import Finding
 from registry.optional_methods import accepts, find_method
 from registry.typecheck import is_shipped
 
@@ -79,10 +80,11 @@ def _describe_seen_states(pipeline: Any, cfg: Mapping[str, Any]) -> Iterator[str
         return
     for name, node in (get_node(cfg, "evaluate.metrics") or {}).items():
         if "states" in getattr(resolve(node["type"], name), "reads", ()):
-            yield (
-                f"evaluate.metrics.{name} scores the states of forward, which gets the whole clip. "
+            message = (
+                "evaluate.metrics.{name} scores the states of forward, which gets the whole clip. "
                 "Unless it predicts them from the given frames alone, write infer."
             )
+            yield Finding("scores_seen_states", message, name=name)
 
 
 def _describe_landmarks(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> Iterator[str]:
@@ -90,11 +92,12 @@ def _describe_landmarks(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -
     finder = getattr(pipeline, "find_landmarks", None)
     is_overridden = _is_own(finder) and accepts(finder, images) and not _is_own(pipeline.predict)
     if is_overridden and not _is_called_by_predict(pipeline, images):
-        yield (
-            f"{type(pipeline).__name__}.find_landmarks has no effect on predict, since the base "
-            "class finds the landmarks by itself. Replace the encoder or the bottleneck, or derive "
-            "from BasePipeline."
+        message = (
+            "{pipeline}.find_landmarks has no effect on predict, since the base class finds the "
+            "landmarks by itself. Replace the encoder or the bottleneck, or derive from "
+            "BasePipeline."
         )
+        yield Finding("unused_method", message, pipeline=type(pipeline).__name__)
     landmarks = pipeline.predict(images).landmarks
     if warning := describe_wrong_count(cfg, landmarks.xy.shape[1]):
         yield warning
@@ -126,11 +129,13 @@ def _describe_unpublishable(pipeline: Any, cfg: Mapping[str, Any], images: Tenso
     try:
         _use_as_published(build_as_published(cfg["model"], pipeline), images)
     except Exception as error:
-        yield (
-            f"the model will not work once it is loaded: without {', '.join(left_out)}, it fails "
-            f"with {format_error(error).rstrip('.')}. A loaded or published model gets None for "
-            "its critics, priors and training_only parts, so use these only in forward."
+        reason = format_error(error).rstrip(".")
+        message = (
+            "the model will not work once it is loaded: without {parts}, it fails with {reason}. A "
+            "loaded or published model gets None for its critics, priors and training_only parts, "
+            "so use these only in forward."
         )
+        yield Finding("unpublishable", message, parts=", ".join(left_out), reason=reason)
 
 
 def _use_as_published(model: Any, images: Tensor) -> None:

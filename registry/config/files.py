@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -25,6 +24,7 @@ from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import YAML_SUFFIXES, read_json
 from registry.config.variables import bound_names, find_unpinned_use
 from registry.errors import ConfigError, did_you_mean, format_error
+from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square
 from registry.typecheck import check_json_types
 
@@ -204,11 +204,11 @@ def _can_evaluate(file: ConfigFile, variables: Mapping[str, Any]) -> bool:
 def _warn_of_loops(file: ConfigFile, variable: str) -> None:
     for each in file.walk():
         if line := find_unpinned_use(each.tree, variable):
-            warnings.warn(
-                f"{each.path}: the loop in line {line} assigns '{variable}', so the option does "
-                "not hold inside it. Give the loop's variable another name.",
-                stacklevel=1,
+            message = (
+                "{file}: the loop in line {line} assigns '{variable}', so the option does not hold "
+                "inside it. Give the loop's variable another name."
             )
+            warn(Finding("variable_in_loop", message, file=each.path, line=line, variable=variable))
 
 
 def _choose_readings(file: ConfigFile, variables: Mapping[str, Any]) -> dict[str, Any]:
@@ -236,7 +236,7 @@ def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[
                 message = f"{child.path}: nothing reads the variable '{key}'.{hint}"
                 if child is file:
                     raise ConfigError(message)
-                warnings.warn(message, stacklevel=1)
+                warn(Finding("unused_variable", "{text}", text=message, key=key))
 
 
 def _read_replacement(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from difflib import get_close_matches
@@ -18,6 +17,7 @@ from registry.config.runner_keys import (
     unsupported_key_error,
 )
 from registry.errors import ConfigError, did_you_mean
+from registry.findings import Finding, warn
 from registry.typecheck import Part, check_arguments
 
 
@@ -251,7 +251,7 @@ def warn_of_ignored_keys(cfg: Mapping[str, Any], used: Collection[str] = ()) -> 
             notes[key] = f"nothing reads '{key}'.{did_you_mean(key, known)}"
     for key, note in notes.items():
         if key not in used:
-            warnings.warn(note, stacklevel=1)
+            warn(Finding("ignored_key", "{text}", text=note, key=key))
 
 
 def is_recipe(cfg: Mapping[str, Any]) -> bool:

@@ -10,6 +10,7 @@ import torch
 from registry.build import build
 from registry.config.input_size import get_image_size, is_size_left_to_data
 from registry.data.loader import LazyDatasets, collate, sample_fixed, to_batch
+from registry.findings import Finding
 from registry.framing import (
     SCORED_SPLITS,
     STORED,
@@ -91,21 +92,29 @@ def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[
         own = describe_dataset(datasets.built.get(name))
         stated = stated_options(getattr(datasets.data, name)).get("fit")
         if stated and own.get("fit", stated) != stated:
-            lines.append(
-                f"warning: data.{name}.fit={stated} has no effect on a prepared set, which has "
-                f"fit={own['fit']}. Prepare it again with --fit {stated}."
+            message = (
+                "data.{name}.fit={stated} has no effect on a prepared set, which has fit={fit}. "
+                "Prepare it again with --fit {stated}."
             )
+            lines.append(Finding("fit_ignored", message, name=name, stated=stated, fit=own["fit"]))
         if name in SCORED_SPLITS and _differs(own, record):
+            ours = summarize(own)
+            trained = summarize(record)
             example = ""
             if record.get("fit") and own.get("fit") != record["fit"]:
                 example = (
                     f" Set data.{name}.fit={record['fit']} for a folder, or prepare a set again "
                     f"with --fit {record['fit']}."
                 )
+            message = (
+                "the frames of data.{name} are {ours}, but the training frames are {trained}. "
+                "Predictions follow the training frames, so the scores may not hold for them. Make "
+                "the frames of both datasets alike.{example}"
+            )
             lines.append(
-                f"warning: the frames of data.{name} are {summarize(own)}, but the training frames "
-                f"are {summarize(record)}. Predictions follow the training frames, so the scores "
-                f"may not hold for them. Make the frames of both datasets alike.{example}"
+                Finding(
+                    "other_framing", message, name=name, ours=ours, trained=trained, example=example
+                )
             )
     return lines
 

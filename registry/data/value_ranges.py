@@ -8,6 +8,7 @@ import numpy as np
 
 from registry.data.loader import IMAGE_KEYS, evenly_spaced, sample_fixed
 from registry.errors import ConfigError
+from registry.findings import Finding
 
 NUM_ITEMS = 8  # one image may be dark by chance
 MAX_NORMALIZED = 4.0  # normalized images and coordinates stay below it, those in pixels do not
@@ -45,7 +46,8 @@ def describe_pixel_keypoints(dataset: Any, split: str) -> list[str]:
     values = [abs(float(value)) for pose in poses if pose is not None for value in np.ravel(pose)]
     if not values or not np.median(values) > MAX_NORMALIZED:
         return []
-    return [
-        f"data.{split}: its keypoints reach {max(values):.4g}, but an image spans -1 to 1. If they "
-        "are in pixels, convert them with (2 * x + 1) / size - 1."
-    ]
+    message = (
+        "data.{split}: its keypoints reach {largest:.4g}, but an image spans -1 to 1. If they are "
+        "in pixels, convert them with (2 * x + 1) / size - 1."
+    )
+    return [Finding("keypoints_in_pixels", message, split=split, largest=max(values))]

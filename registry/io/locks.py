@@ -27,6 +27,7 @@ from pathlib import Path
 from filelock import lock_descriptor
 
 from registry.errors import ConfigError
+from registry.findings import Finding
 
 LOCKS_SUPPORTED = True  # every supported system has locks, though a file system may not
 WINDOWS = sys.platform == "win32"  # where an open file can be neither renamed nor deleted
@@ -205,10 +206,11 @@ def _warn_no_locks(folder: Path) -> None:
         _warned = True
         from registry.runtime import progress
 
-        progress.write_line(
-            f"note: the file system of '{folder}' has no locks, so nothing keeps a second process "
-            "from writing there if it runs on another machine. Use one machine at a time."
+        message = (
+            "the file system of '{folder}' has no locks, so nothing keeps a second process from "
+            "writing there if it runs on another machine. Use one machine at a time."
         )
+        progress.write_line(Finding("no_file_locks", message, "note", folder=folder))
 
 
 def open_lock_file(file: Path, flags: int) -> int:

@@ -18,6 +18,7 @@ from registry.config import init_from
 from registry.config.runner_keys import as_list
 from registry.config.sections import is_recipe
 from registry.errors import ConfigError, did_you_mean
+from registry.findings import Finding
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.partial_weights import load_fitting_layers
@@ -185,7 +186,8 @@ def _load_part(
     if unused:
         notes.append(f"{label} has layers that are not used: {_spell(unused, source)}")
     if new:
-        notes.append(f"warning: {label} does not fit {_spell(new, part)}, which will start anew")
+        message = "{label} does not fit {layers}, which will start anew"
+        notes.append(Finding("layers_start_anew", message, label=label, layers=_spell(new, part)))
     return notes
 
 

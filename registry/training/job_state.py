@@ -15,7 +15,6 @@ from torch import distributed as dist
 
 from registry.config.sections import Train
 from registry.errors import ConfigError
-from registry.findings import Finding
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.run_record import RECORD_KEY
@@ -74,8 +73,7 @@ def save_record(job: Job) -> None:
         name = torch.cuda.get_device_name(device) if device.type == "cuda" else device.type
         hardware = describe_hardware(name, torch.get_num_threads(), get_dist_info()[1])
         record.hardware = list(dict.fromkeys([*record.hardware, hardware]))
-    notes = (*job.warnings, *job.init_notes, *job.findings)
-    rows = [note.to_dict() for note in notes if isinstance(note, Finding)]
+    rows = [finding.to_dict() for finding in job.findings]
     record.findings = [*record.findings, *(row for row in rows if row not in record.findings)]
     record.save(job.work_dir)
 

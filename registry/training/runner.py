@@ -24,6 +24,7 @@ from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.io import atomic, provenance
 from registry.io.start_weights import copy_start
 from registry.runtime.device import select_device, use_device
@@ -224,7 +225,7 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     if resume is None:
         job.record.config = stage.name
     job.warnings = stage.warnings
-    stage.messages += [f"warning: {text}" for text in job.warnings]
+    stage.messages += job.warnings
     differences = find_differences(job.framing, job.datasets)
     for note in (*differences, *job.init_notes, *describe_trained_losses(job.module)):
         stage.say(note)
@@ -267,6 +268,7 @@ def _train(job: Job, stage: Stage, cleanup: contextlib.ExitStack) -> None:
             atomic.find_stale_files(run_dir, remove=True)
         for message in stage.messages:
             job.progress.log(message)
+        job.findings += [each for each in stage.messages if isinstance(each, Finding)]
         summary.check_data(job)  # before the features, which can take longer than training
     train_dataset = job.datasets("train")
     with use_feature_cache(job.feature_cache):

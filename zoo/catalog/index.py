@@ -24,7 +24,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from zoo._compat.tables import ENTRIES
+from zoo._compat.tables import ENTRIES, LATER_ENTRIES
 from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
@@ -44,8 +44,15 @@ def all_entries() -> dict[str, Entry]:
     """Return all entries by name: built-in ones, then those of plugins, then registered ones."""
     entries: dict[str, Entry] = {}
     for index in _all_indices():
-        entries = index.entries | entries
+        free = {name: row for name, row in index.entries.items() if not _is_taken(name, entries)}
+        entries = index.entries | entries | free
     return entries
+
+
+def _is_taken(name: str, entries: dict[str, Entry]) -> bool:
+    if name not in entries:
+        return False
+    return name not in LATER_ENTRIES or entries[name].provider != BUILTIN_PROVIDER
 
 
 def all_methods() -> dict[str, Method]:
@@ -122,7 +129,7 @@ def register_index(source: str | Path) -> None:
         raise PluginError(f"the index {file} cannot be read: {describe_error(error)}") from error
     for other in _all_indices():
         for name in index.entries if other.provider != index.provider else ():
-            if name in other.entries:
+            if _is_taken(name, other.entries):
                 raise PluginError(f"{file}: '{name}' is already an entry of {other.provider}.")
     _registered[file] = index
 
@@ -165,7 +172,8 @@ def _plugin_indices() -> tuple[list[Index], list[str], list[str]]:
             )
             continue
         for other in (_builtin_index(), *indices):
-            if duplicates := ", ".join(sorted(index.entries.keys() & other.entries.keys())):
+            taken = (name for name in index.entries if _is_taken(name, other.entries))
+            if duplicates := ", ".join(sorted(taken)):
                 conflict = f"{other.provider} and {provider} both have {duplicates}"
                 shadowed.append(f"{conflict}; that of {other.provider} is used.")
         indices.append(index)

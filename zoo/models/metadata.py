@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
@@ -18,6 +17,7 @@ from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
 from registry.errors import ConfigError
+from registry.findings import Finding, warn
 from registry.io.run_record import read_framing
 from registry.plugins import find_plugin
 from registry.protocols import Pipeline
@@ -179,11 +179,11 @@ def without_local_finder(preprocess: Mapping[str, Any]) -> dict[str, Any]:
     path = next(_iter_local_paths(preprocess.get("finder")), None)
     if path is None:
         return dict(preprocess)
-    warnings.warn(
-        f"the subject finder needs '{path}', which is a path on this machine. The package "
-        "therefore names no finder, and --crop takes the default one.",
-        stacklevel=2,
+    message = (
+        "the subject finder needs '{path}', which is a path on this machine. The package therefore "
+        "names no finder, and --crop takes the default one."
     )
+    warn(Finding("local_finder", message, path=path), stacklevel=2)
     return {key: value for key, value in preprocess.items() if key != "finder"}
 
 

@@ -20,6 +20,7 @@ from components.data.media.resize import Crop, check_crop, fit_image, source_win
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from registry._compat.pickles import opens_old_pickles
 from registry.contract import summarize_fields
+from registry.findings import Finding
 from registry.framing import GEOMETRY_KEYS, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
 from registry.runtime.progress import write_line
@@ -170,21 +171,27 @@ class Preprocess:
             ValueError: the model's crop goes beyond such an image.
         """
         crop = None if self._is_cropped(size) else self.crop
+        if crop is None and self.crop is not None and size != self.crop[2:]:
+            message = "images of {size} pixels cannot hold the crop {crop}, and count as cropped."
+            self._warn_once(Finding("taken_as_cropped", message, size=size, crop=self.crop))
         if crop is not None and self.frame_size and self.frame_size != size:
+            message = (
+                "the model's crop {crop} was chosen for frames of {trained[0]} x {trained[1]} "
+                "pixels, and may miss the subject in these of {size[0]} x {size[1]}. Resize them "
+                "to that size."
+            )
             self._warn_once(
-                f"the model's crop {self.crop} was chosen for frames of {self.frame_size[0]} x "
-                f"{self.frame_size[1]} pixels, and may miss the subject in these of {size[0]} x "
-                f"{size[1]}. Resize them to that size."
+                Finding("other_frame_size", message, crop=crop, trained=self.frame_size, size=size)
             )
         check_crop(crop, size, "the model's preprocess.crop")
         aspect = 1.0 if self.square else aspect_of(self.image_size)
         return source_window(size, self.fit, crop, aspect)
 
     def _is_cropped(self, size: tuple[int, int]) -> bool:
-        """Return whether an image cannot hold the crop, and has its size or that of the model."""
+        """Return whether an image cannot hold the crop, but has its proportions."""
         left, top, width, height = self.crop or (0, 0, 0, 0)
         is_too_small = left + width > size[0] or top + height > size[1]
-        return is_too_small and size in ((width, height), as_pair(self.image_size)[::-1])
+        return is_too_small and width * size[1] == height * size[0]
 
     def to_batch(self, images: Images | PreprocessedImages | Tensor) -> Tensor:
         """Convert anything that :meth:`zoo.Model.predict` accepts to a batch of this size.
@@ -218,16 +225,19 @@ class Preprocess:
         )
         is_whole_frame = self.crop is not None and size == self.frame_size
         if is_whole_frame or not np.allclose(shown[2:], size, rtol=MAX_ASPECT_ERROR):
-            self._warn_once(
+            message = (
                 "a tensor is only stretched to the model's size, but the training frames were "
-                f"{summarize(self.to_record())}. Give NumPy arrays, or use zoo.predict."
+                "{framing}. Give NumPy arrays, or use zoo.predict."
+            )
+            self._warn_once(
+                Finding("stretched_tensor", message, framing=summarize(self.to_record()))
             )
 
-    def _warn_once(self, message: str) -> None:
+    def _warn_once(self, finding: Finding) -> None:
         # a line on stderr, since a new Python warning would stop a program under -W error
-        if message not in self._warned:
-            self._warned.add(message)
-            write_line(f"warning: {message}")
+        if finding not in self._warned:
+            self._warned.add(str(finding))
+            write_line(finding)
 
 
 def _check_batch(images: Tensor, size: tuple[int, int], any_size: bool = False) -> None:

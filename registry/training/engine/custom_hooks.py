@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import json
-import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,6 +16,7 @@ from mmengine.runner.priority import get_priority
 from registry.build import build, resolve
 from registry.config.runner_keys import as_list, runner_settings
 from registry.errors import ConfigError
+from registry.findings import Finding, warn
 from registry.roles import HOOKS
 from registry.training.engine import early_stopping
 from registry.training.engine.mmengine_classes import (
@@ -135,11 +135,11 @@ def save_hook_state(runner: Any, model: Mapping[str, Any], iteration: int) -> di
     for node in [each for each in (state.get("meta"), state) if isinstance(each, dict)]:
         for key in [key for key in node if not _is_plain(node[key])]:
             del node[key]
-            warnings.warn(
-                f"'{key}', which a hook has added, is left out of the checkpoint, as that could "
-                "not be read safely. Add only tensors, numbers, strings, lists and dicts.",
-                stacklevel=1,
+            message = (
+                "'{key}', which a hook has added, is left out of the checkpoint, as that could not "
+                "be read safely. Add only tensors, numbers, strings, lists and dicts."
             )
+            warn(Finding("unsafe_hook_state", message, key=key))
     return {**state, "early_stopping": early_stopping.save_state(runner)}
 
 

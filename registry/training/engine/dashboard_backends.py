@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Mapping
 from copy import deepcopy
 from importlib.util import find_spec
@@ -20,6 +19,7 @@ from mmengine.visualization import (
 )
 
 from registry.errors import ConfigError
+from registry.findings import Finding, warn
 from registry.training.engine.mmengine_classes import build_class, find_class
 
 Status = Literal["FINISHED", "FAILED", "KILLED"]
@@ -136,7 +136,8 @@ class _Mlflow(Dashboard):
             mlflow.set_experiment(experiment_id=mlflow.get_run(run_id).info.experiment_id)
             mlflow.start_run(run_id)
         except mlflow.MlflowException as error:
-            warnings.warn(f"MLflow begins a new run, as it cannot continue: {error}", stacklevel=1)
+            message = "MLflow begins a new run, as it cannot continue: {error}"
+            warn(Finding("new_dashboard_run", message, error=error))
             return False
         return True
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -10,6 +9,7 @@ from mmengine.hooks import EarlyStoppingHook
 
 from registry.build import build
 from registry.config.sections import parse_section
+from registry.findings import Finding, warn
 from registry.training.engine.mmengine_classes import NoEffectError, unknown_name_error
 
 Node = Mapping[str, Any]
@@ -34,11 +34,21 @@ def check_rule(hook: EarlyStoppingHook, cfg: Mapping[str, Any], path: str) -> No
     """Warn if a hook prefers the worse score; raises as :func:`metric_rule` does."""
     rule = metric_rule(hook.monitor, cfg, path)
     if hook.rule != rule:
-        warnings.warn(
-            f"{path}: rule='{hook.rule}' stops the run when it gets better, since a "
-            f"{'higher' if rule == 'greater' else 'lower'} '{hook.monitor}' is better. Remove the "
-            f"rule, or set rule='{rule}'.",
-            stacklevel=1,
+        better = "higher" if rule == "greater" else "lower"
+        message = (
+            "{path}: rule='{given}' stops the run when it gets better, since a {better} '{metric}' "
+            "is better. Remove the rule, or set rule='{rule}'."
+        )
+        warn(
+            Finding(
+                "wrong_rule",
+                message,
+                path=path,
+                given=hook.rule,
+                better=better,
+                metric=hook.monitor,
+                rule=rule,
+            )
         )
 
 

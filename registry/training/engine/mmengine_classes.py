@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import warnings
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 from typing import Any
@@ -12,6 +11,7 @@ from mmengine.registry import Registry
 
 from registry.config.runner_keys import check_has_type
 from registry.errors import ConfigError, did_you_mean, format_error
+from registry.findings import Finding, warn
 
 MIN_TYPO_SIMILARITY = 0.87  # two hooks of mmpose and mmengine can have 0.84
 
@@ -30,7 +30,8 @@ def unknown_name_error(text: str, name: str, known: Collection[str]) -> ConfigEr
 
 def warn_of_no_effect(error: NoEffectError) -> None:
     """Say that a hook or a scheduler is left out; configs for 0.4.0 could hold any."""
-    warnings.warn(f"{error} It is ignored.", stacklevel=1)
+    message = "{error} It is ignored."
+    warn(Finding("ignored_key", message, error=error))
 
 
 def registered_classes(registry: Registry) -> dict[str, Any]:

@@ -27,6 +27,7 @@ from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.evaluator import applicable_metrics, build_metrics
 from registry.field_checks import check_losses, check_metrics, check_outputs, training_fields
+from registry.findings import Finding, as_finding, warn
 from registry.io import checkpoint
 from registry.ports import get_ports
 from registry.runtime.device import select_device
@@ -96,7 +97,7 @@ def dry_run(
             warnings.simplefilter("ignore")  # the run itself will give these
             notes = trial.run(metrics or {}, draws)
     for note in notes if get_rank() == 0 else ():
-        warnings.warn(note, stacklevel=1)
+        warn(as_finding(note, "trial_step"))
     return notes
 
 
@@ -201,7 +202,7 @@ class _Trial:
         batch = self._draw_pairs(module)
         if batch.source is None or batch.target is None or not batch.source.equal(batch.target):
             return []
-        return [COPY_WARNING]
+        return [Finding("decoder_can_copy", COPY_WARNING)]
 
     def _draw_pairs(self, module: TrainModule) -> Batch:
         arrays = collate([self.items[index] for index in range(NUM_CHECKED_PAIRS)])

@@ -12,11 +12,12 @@ from torch import Tensor, nn
 
 from registry.composition.misfit import find_parts
 from registry.composition.part_names import describe_owner
+from registry.findings import Finding
 from registry.training.step import TrainModule
 
 ZERO_INIT_STD = 0.01
 MAX_LISTED = 3  # names of parameters in one message
-FREEZE_ADVICE = "freeze them with requires_grad_(False)"
+FREEZE_ADVICE = "freeze them with requires_grad_(False)."
 # A model only carries this part for prediction; a config of its own trains it.
 INSTANCE_DETECTOR_PREFIX = "pipeline.instance_detector."
 
@@ -71,21 +72,23 @@ class GradientCheck:
                 idle[part] = names
         return idle
 
-    def describe(self, optimizer: torch.optim.Optimizer) -> Iterator[str]:
+    def describe(self, optimizer: torch.optim.Optimizer) -> Iterator[Finding]:
         """Yield a warning for each part with trainable parameters that will not be trained."""
         for part, names in self.find_idle().items():
-            yield (
-                f"{part}: no gradient reaches {_list_names(names)}, so these parameters will not "
-                f"learn. Add a loss that depends on them, or {FREEZE_ADVICE}."
+            message = (
+                "{part}: no gradient reaches {names}, so these parameters will not learn. Add a "
+                "loss that depends on them, or " + FREEZE_ADVICE
             )
+            yield Finding("no_gradient", message, part=part, names=_list_names(names))
         optimized = {p for group in optimizer.param_groups for p in group["params"]}
         left_out = self.moved - optimized
         for part, parameters in self._trainable_by_part().items():
             if names := [name for p, name in parameters.items() if p in left_out]:
-                yield (
-                    f"{part}: the optimizer lacks {_list_names(names)}. Add these parameters to "
-                    f"the pipeline's parameter_groups(), or {FREEZE_ADVICE}."
+                message = (
+                    "{part}: the optimizer lacks {names}. Add these parameters to the pipeline's "
+                    "parameter_groups(), or " + FREEZE_ADVICE
                 )
+                yield Finding("not_optimized", message, part=part, names=_list_names(names))
         yield from self._describe_unregistered()
 
     def _trainable_by_part(self) -> dict[str, dict[Tensor, str]]:
@@ -95,22 +98,30 @@ class GradientCheck:
                 parts[describe_owner(self.cfg, name)][parameter] = name.removeprefix("pipeline.")
         return parts
 
-    def _describe_unregistered(self) -> Iterator[str]:
+    def _describe_unregistered(self) -> Iterator[Finding]:
         """Yield warnings of parameters that torch does not see, such as those in a plain list."""
         unregistered = self.used - set(self.module.parameters())
         if not unregistered:
             return
-        problem = "parameters that are not trained, saved or synchronised with the model"
         for index, transform in enumerate(self.module.transforms):
             if unregistered.intersection(_held_parameters(getattr(transform, "__dict__", {}))):
                 part = describe_owner(self.cfg, f"data.transforms.{index}")
-                yield f"{part} has {problem}. Move them into the model, or {FREEZE_ADVICE}."
+                message = (
+                    "{part} has parameters that are not trained, saved or synchronised with the "
+                    "model. Move them into the model, or " + FREEZE_ADVICE
+                )
+                yield Finding("unregistered_parameters", message, part=part)
         for path, module in self.module.named_modules():
             for attribute, value in vars(module).items() if path else ():
                 if unregistered.intersection(_held_parameters(value)):
-                    yield (
-                        f"{describe_owner(self.cfg, path)}: '{attribute}' holds {problem}. Keep "
-                        f"them in an nn.ModuleList or an nn.ParameterList, or {FREEZE_ADVICE}."
+                    part = describe_owner(self.cfg, path)
+                    message = (
+                        "{part}: '{attribute}' holds parameters that are not trained, saved or "
+                        "synchronised with the model. Keep them in an nn.ModuleList or an "
+                        "nn.ParameterList, or " + FREEZE_ADVICE
+                    )
+                    yield Finding(
+                        "unregistered_parameters", message, part=part, attribute=attribute
                     )
 
 

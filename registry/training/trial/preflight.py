@@ -20,6 +20,7 @@ from registry.config.sections import is_recipe, parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.io import provenance
 from registry.io.downloads import MissingWeightsError, hub_file
 from registry.runtime.distributed import show_status
@@ -102,7 +103,7 @@ def _try_stage(stage: Stage) -> None:
         stage.say(f"{stage.prefix}{note}")
     if (offline_cfg := config_to_start(stage.cfg)) is not stage.cfg:
         stage.cfg = offline_cfg
-        stage.say(OFFLINE_MESSAGE)
+        stage.say(Finding("random_loss_network", OFFLINE_MESSAGE, "info"))
     if stage.trial_step and not is_recipe(stage.cfg):
         show_status("trying the model ...")
         stage.warnings = dry_run(stage.cfg, stage.datasets, None, stage.draws)

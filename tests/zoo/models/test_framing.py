@@ -165,7 +165,7 @@ def test_animate_crops_the_driving_frames_too():
 
 
 def test_the_config_of_a_nested_training_set_comes_before_that_of_the_test_set():
-    frames = {"fit": "pad", "crop": (1, 2, 3, 4)}
+    frames = {"type": "datasets/frames", "fit": "pad", "crop": (1, 2, 3, 4)}
     data = {"train": {"frame_dataset": {"frame_dataset": frames}}, "test": {"fit": "crop"}}
     assert stated_framing({"data": data}) == {"fit": "pad", "crop": [1, 2, 3, 4]}
 
