@@ -189,3 +189,13 @@ def test_a_sure_joint_may_miss_by_more_near_its_keyframes(num_frames, miss, is_c
     last.peaks[0, 3, 0, 1] += miss
     between = carry_poses([Frame(texture)] * num_frames, first, last, DEFAULT_THRESHOLDS, [(0, 1)])
     assert (between is not None) == is_carried
+
+
+def test_a_joint_that_changes_limbs_between_keyframes_is_never_between_them():
+    texture = cv2.resize(np.random.default_rng(0).integers(0, 255, (24, 32), np.uint8), SIZE)
+    peaks = np.float32([[[[30 + 10 * k, 40, 0.5]] for k in range(6)]])
+    first = Estimates.of_frame(np.ones(1), np.full(1, 80.0), peaks)
+    last = replace(first, peaks=peaks.copy())
+    last.peaks[0, 3, 0, 1] = 70
+    between = carry_poses([Frame(texture)] * 4, first, last, DEFAULT_THRESHOLDS, [(0, 1)])
+    assert [each.xy[0, 3, 1] for each in between] == pytest.approx([40, 70], abs=0.1)

@@ -121,6 +121,9 @@ def _carry(
         trust = np.nan_to_num(ends[..., 2:], nan=1.0).clip(MIN_SCORE).astype(float)
         trust **= SCORE_EXPONENT
         mix = share * trust[1] / ((1 - share) * trust[0] + share * trust[1])
+        # Tracks that end apart follow two limbs, and between these lies the background.
+        are_apart = errors > tolerance * max_error
+        mix = np.where(are_apart[:, None], mix.round(), mix)
     xy = [to_pixels(*pair) for pair in zip(forward + mix * (backward - forward), affines)]
     scores = ends[0, :, 2:] + share * (ends[1, :, 2:] - ends[0, :, 2:])
     points: Array = np.concatenate((xy, scores), axis=-1)
