@@ -12,8 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.motion.cuts import CutDetector
-from components.data.motion.foreground import downscale
+from components.data.motion.cuts import are_photographs, is_cut, sample_cuts
 from components.data.sources.label_matching import strip_suffixes
 from components.data.store.reader import FrameStore
 from components.diagnostics.data_summary import (
@@ -32,7 +31,7 @@ MAX_NAMED_CLIPS, MAX_NAMES = 200, 500  # clips whose frames' names are compared,
 MAX_SEARCHED_CLIPS, NUM_STRETCHES = 6, 6  # clips that are searched for cuts, and parts of each
 MIN_SEARCHED_SIDE = 64  # pixels; smaller frames have too little detail to tell a cut from a pan
 MIN_CUT_CHANGE = 2.0  # relative to the change just before or after; sparse frames all change much
-NUM_PAIRS, MAX_ALIKE_PAIRS = 12, 2  # of consecutive frames, if these are unrelated photographs
+MIN_PHOTOGRAPHS = 13  # fewer may be the sparse frames of one recording
 
 
 def check_clips(dataset: Any) -> Iterator[str]:
@@ -101,7 +100,7 @@ def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> str:
     if min(as_pair(frames.image_size)) < MIN_SEARCHED_SIDE:
         return ""
     for name, indices in sorted(clips, key=lambda clip: -len(clip[1]))[:MAX_SEARCHED_CLIPS]:
-        if _are_unrelated(frames, indices):
+        if len(indices) >= MIN_PHOTOGRAPHS and are_photographs(*sample_cuts(frames.image, indices)):
             return f"the frames of the clip '{name}' look like unrelated photographs"
         ends = np.linspace(indices.start, indices.stop - 1, NUM_STRETCHES + 1, dtype=int)
         for first, last in pairwise(np.unique(ends).tolist() if indices else ()):
@@ -111,26 +110,15 @@ def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> str:
     return ""
 
 
-def _are_unrelated(frames: Any, clip: range) -> bool:
-    if len(clip) <= NUM_PAIRS:
-        return False
-    num_alike = 0
-    for t in evenly_spaced(len(clip) - 1, NUM_PAIRS):
-        num_alike += not _differ_in_scene(frames, clip[t], clip[t + 1])
-        if num_alike > MAX_ALIKE_PAIRS:
-            return False
-    return True
-
-
 def _bisect_cut(frames: Any, first: int, last: int) -> int | None:
     """Return a frame after ``first``, and up to ``last``, that begins a new shot."""
-    if not _differ_in_scene(frames, first, last):
+    if not is_cut(frames.image(first), frames.image(last)):
         return None
     while last - first > 1:
         middle = (first + last) // 2
-        if _differ_in_scene(frames, first, middle):
+        if is_cut(frames.image(first), frames.image(middle)):
             last = middle
-        elif _differ_in_scene(frames, middle, last):
+        elif is_cut(frames.image(middle), frames.image(last)):
             first = middle
         else:  # the scene changes gradually
             return None
@@ -145,10 +133,3 @@ def _is_sudden(frames: Any, cut: int, clip: range) -> bool:
         if index in clip[1:]
     }
     return bool(changes[cut] > MIN_CUT_CHANGE * min(changes.values()))
-
-
-def _differ_in_scene(frames: Any, first: int, second: int) -> bool:
-    detector = CutDetector()
-    for index in (first, second):
-        detector.update(downscale(frames.image(index)))
-    return bool(detector.frames)

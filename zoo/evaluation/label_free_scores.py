@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 import torch
 
+from components.data.motion.cuts import are_photographs, sample_cuts
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced, sample_fixed
@@ -22,10 +23,6 @@ METRICS = {
 MAX_FRAMES = 300
 # Jitter needs consecutive frames, and the background estimate frames from the whole clip.
 GROUP_SIZE = 3
-NUM_COMPARED_PAIRS = 16
-# Consecutive photographs differ about as much as distant ones, and by more than a camera's noise.
-MIN_RELATIVE_CHANGE = 0.8
-MIN_CHANGE = 20  # grey levels of 255
 
 
 def score_without_labels(
@@ -125,12 +122,10 @@ def _choose_split(datasets: LazyDatasets) -> str | None:
 
 def _shows_photographs(dataset: Any) -> bool:
     """Return whether consecutive items are unrelated images, rather than frames of a video."""
-    indices = evenly_spaced(len(dataset) - 1, NUM_COMPARED_PAIRS)
-    images = np.array([sample_fixed(dataset, i)["target"] for i in indices], np.float32)
-    following = np.array([sample_fixed(dataset, i + 1)["target"] for i in indices], np.float32)
-    distant = np.roll(images, len(images) // 2, axis=0)
-    change = np.abs(images - following).mean()
-    return bool(change > max(MIN_CHANGE, MIN_RELATIVE_CHANGE * np.abs(images - distant).mean()))
+    counts = sample_cuts(
+        lambda i: np.asarray(sample_fixed(dataset, i)["target"]), range(len(dataset))
+    )
+    return are_photographs(*counts)
 
 
 class _FrameGroups:

@@ -16,6 +16,7 @@ from torch import Tensor
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
 from components.data.media.grayscale import expand_gray
+from components.data.motion.cuts import CutDetector
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
@@ -31,7 +32,6 @@ from registry.runtime.precision import (
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
-from zoo.inference.chain.cuts import CutFinder
 from zoo.inference.chain.detection import Detection, TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain
@@ -267,9 +267,9 @@ class Predictor:
         searches = self._make_searches(recording, is_video, plan)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
-            cut_finder = CutFinder()
+            cut_detector = CutDetector()
             iter_from = partial(
-                iter_estimates, searches, self.check_min_score, recording, clip, cut_finder
+                iter_estimates, searches, self.check_min_score, recording, clip, cut_detector
             )
             if resume_files:
                 file = self._resume_keys.make_file(
@@ -281,7 +281,7 @@ class Predictor:
             release_freed_memory()  # of the threads, whose heaps the later stages cannot use
             length = len(everywhere.counts) // len(searches)
             predicted = recording.predicted_frames(length)
-            cuts = cut_finder.cuts
+            cuts = cut_detector.frames
             _report_cuts(recording, cuts if predicted is None else predicted[cuts].tolist())
             given = self._identities.select(recording, length, proofread)
             sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None

@@ -9,9 +9,10 @@ from itertools import islice
 import numpy as np
 
 from components.data.formats.regions import Region
+from components.data.motion.cuts import CutDetector
 from registry.image_size import as_pair
 from registry.runtime.progress import write_line
-from zoo.inference.chain.cuts import CutFinder
+from zoo.inference.chain.cuts import watch_cuts
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
@@ -78,7 +79,7 @@ def iter_estimates(
     check_scores: Callable[[Array], None],
     recording: Recording,
     clip: int,
-    cut_finder: CutFinder,
+    cut_detector: CutDetector,
     start: int,
 ) -> Iterator[Estimates]:
     """Yield the estimates of a clip, a few frames at a time, but for the first ``start``.
@@ -96,7 +97,7 @@ def iter_estimates(
         first -= first % frames_per_task(chains, as_pair(preprocess.image_size))
     frames: Iterator[Frame]
     if chains[0].films_people:  # cuts are not stored, so a resumed run finds them again
-        frames = islice(cut_finder.watch(recording.iter_frames(clip, 0)), first, None)
+        frames = islice(watch_cuts(recording.iter_frames(clip, 0), cut_detector), first, None)
     else:
         frames = recording.iter_frames(clip, first)
     for steps in stream_together(chains, frames):

@@ -19,7 +19,7 @@ from components.data.motion.camera import (
     keeps_its_scene,
     typical_shift,
 )
-from components.data.motion.cuts import CutDetector
+from components.data.motion.cuts import CutDetector, are_photographs
 from components.data.motion.foreground import sample_frames
 from components.data.motion.frame_cache import DownscaledFrames
 from components.data.motion.lighting import equalize_brightness
@@ -30,7 +30,6 @@ from registry.type_aliases import Array
 NUM_STEP_PAIRS = 8  # pairs of consecutive frames that are compared; up to twice as many
 SLOW_PAN_FRAMES = 12  # between two frames that show a pan which consecutive ones hide
 STEP_PERCENTILE = 75
-MIN_PHOTOGRAPH_CUTS = 0.5  # of the frames; with more cuts, they are no recording
 
 
 class Footage:
@@ -129,7 +128,7 @@ class Footage:
 
     def _judge_camera(self) -> Camera:
         cuts = tuple(self._cuts.frames)
-        if not self.has_one_size or len(cuts) >= MIN_PHOTOGRAPH_CUTS * (self.num_frames - 1):
+        if not self.has_one_size or are_photographs(len(cuts), self.num_frames - 1):
             return Camera(cuts=range(1, self.num_frames), takes_photographs=True)
         shift = camera_motion(self.samples)
         if shift > MAX_STATIC_SHIFT or keeps_its_scene(self.samples):

@@ -8,6 +8,7 @@ import io
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -21,7 +22,7 @@ from components.data.formats.labels import Labels, make_labels
 from components.data.formats.text import local_name
 from components.data.media.files import VIDEO_SUFFIXES, is_video
 from components.data.media.resize import fit_affine, to_normalized
-from components.data.motion.cuts import CutDetector
+from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
@@ -30,6 +31,7 @@ from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 
+NUM_NEAR_FRAMES = 5  # around a label, which tell a recording from photographs
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
 MIN_LABELLED_FRAMES = 4  # for a test; a frame counts once for each of its instances
@@ -198,10 +200,9 @@ def is_in_sequence(store: FrameStore, frame: FrameId) -> bool:
         return False
     if store.finding(clip) or is_video(Path(store.file(clip))):
         return True
-    cuts = CutDetector()
-    for near in range(store.lengths[clip])[max(t - 2, 0) : t + 3]:
-        cuts.update(store.image(clip, near))
-    return len(cuts.frames) <= 1
+    start = min(max(t - NUM_NEAR_FRAMES // 2, 0), store.lengths[clip] - NUM_NEAR_FRAMES)
+    near = range(max(start, 0), start + NUM_NEAR_FRAMES)
+    return not are_photographs(*sample_cuts(partial(store.image, clip), near))
 
 
 def _check_propagation(data: str | Path, store: FrameStore) -> None:
