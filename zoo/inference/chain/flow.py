@@ -30,6 +30,7 @@ SURE_SCORE = 0.75  # a point with this score in both keyframes must arrive
 # costs little, and the networks' own errors would call for most frames.
 SHORT_SPAN = 4  # frames
 SHORT_TOLERANCES, LONG_TOLERANCES = (1.5, 3.0), (1.0, 1.5)
+MAX_BLENDED_ERROR = 3.0  # the same factor; the mean of nearer tracks is better than either
 SCORE_EXPONENT = 3  # how strongly a carried point follows the surer of its two keyframes
 
 
@@ -122,7 +123,7 @@ def _carry(
         trust **= SCORE_EXPONENT
         mix = share * trust[1] / ((1 - share) * trust[0] + share * trust[1])
         # Tracks that end apart follow two limbs, and between these lies the background.
-        are_apart = errors > tolerance * max_error
+        are_apart = errors > MAX_BLENDED_ERROR * max_error
         mix = np.where(are_apart[:, None], mix.round(), mix)
     xy = [to_pixels(*pair) for pair in zip(forward + mix * (backward - forward), affines)]
     scores = ends[0, :, 2:] + share * (ends[1, :, 2:] - ends[0, :, 2:])
