@@ -94,14 +94,18 @@ def _changes_mostly(first: Array, second: Array) -> bool:
         return True
     if (np.abs(difference - step) > MIN_CONTRAST).mean() <= MIN_CHANGED_SHARE:
         return False
-    # roots, so that a bright subject in the same place does not outweigh the background
-    centred = first - first.mean(), second - second.mean()
-    roots = [np.sign(each) * np.sqrt(np.abs(each)) for each in centred]
+    roots = [_signed_root(each - each.mean()) for each in (first, second)]
     correlation = np.vdot(*roots) / (np.linalg.norm(roots[0]) * np.linalg.norm(roots[1]))
     return bool(correlation <= MAX_CORRELATION)
 
 
 def _correlate_details(earlier: Array, later: Array) -> float:
-    first, second = (x - cv2.GaussianBlur(x, (0, 0), DETAIL_BLUR) for x in (earlier, later))
+    details = (x - cv2.GaussianBlur(x, (0, 0), DETAIL_BLUR) for x in (earlier, later))
+    first, second = map(_signed_root, details)
     middle = second[MAX_PAN:-MAX_PAN, MAX_PAN:-MAX_PAN]
     return float(cv2.matchTemplate(first, middle, cv2.TM_CCORR_NORMED).max())
+
+
+def _signed_root(contrast: Array) -> Array:
+    """Compress contrasts, so that a bright subject in one place does not outweigh the scene."""
+    return np.asarray(np.sign(contrast) * np.sqrt(np.abs(contrast)))
