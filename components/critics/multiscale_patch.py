@@ -47,7 +47,7 @@ class MultiscalePatch(nn.Module):
     ) -> None:
         super().__init__()
         self.scales = nn.ModuleList(
-            _patch_critic(in_channels, width, first_norm) for _ in range(scales)
+            patch_critic(in_channels, width, first_norm) for _ in range(scales)
         )
         init_normal(self)
 
@@ -76,18 +76,21 @@ class MultiscalePatch(nn.Module):
         return Judgement(scores=tuple(scores))
 
 
-def _patch_critic(inputs: int, width: int, first_norm: bool) -> nn.Sequential:
+def patch_critic(
+    inputs: int, width: int, first_norm: bool = False, padding: int = 1
+) -> nn.Sequential:
+    """Return the five convolutions of a PatchGAN."""
     first_norm_layers = [InstanceNorm(width)] if first_norm else []
     layers: list[nn.Module] = [
-        Conv2d(inputs, width, 4, 2, 1),
+        Conv2d(inputs, width, 4, 2, padding),
         *first_norm_layers,
         nn.LeakyReLU(0.2),
     ]
     for outputs, stride in ((2 * width, 2), (4 * width, 2), (8 * width, 1)):
         layers += [
-            Conv2d(width, outputs, 4, stride, 1),
+            Conv2d(width, outputs, 4, stride, padding),
             InstanceNorm(outputs),
             nn.LeakyReLU(0.2),
         ]
         width = outputs
-    return nn.Sequential(*layers, Conv2d(width, 1, 4, 1, 1))
+    return nn.Sequential(*layers, Conv2d(width, 1, 4, 1, padding))

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
+from components.critics.multiscale_patch import patch_critic
 from components.layers.blocks import init_xavier
-from components.layers.conv import Conv2d
-from components.layers.instance_norm import InstanceNorm
 from registry.contract import Judgement
 from registry.ports import Port, Ports
 from registry.roles import CRITICS
@@ -33,7 +32,9 @@ class Pix2Pix(nn.Module):
 
     def __init__(self, *, width: int = 64, scales: int = 2, in_channels: int = 3) -> None:
         super().__init__()
-        self.scales = nn.ModuleList(_patch_critic(in_channels, width) for _ in range(scales))
+        self.scales = nn.ModuleList(
+            patch_critic(in_channels, width, padding=2) for _ in range(scales)
+        )
         # padding is not counted in the mean
         self.halve = nn.AvgPool2d(3, stride=2, padding=1, count_include_pad=False)
         init_xavier(self)
@@ -44,15 +45,3 @@ class Pix2Pix(nn.Module):
             scores.append(critic(image))
             image = self.halve(image)
         return Judgement(scores=tuple(scores))
-
-
-def _patch_critic(inputs: int, width: int) -> nn.Sequential:
-    layers: list[nn.Module] = [Conv2d(inputs, width, 4, 2, 2), nn.LeakyReLU(0.2)]
-    for outputs, stride in ((2 * width, 2), (4 * width, 2), (8 * width, 1)):
-        layers += [
-            Conv2d(width, outputs, 4, stride, 2),
-            InstanceNorm(outputs),
-            nn.LeakyReLU(0.2),
-        ]
-        width = outputs
-    return nn.Sequential(*layers, Conv2d(width, 1, 4, 1, 2))

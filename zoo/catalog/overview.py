@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
 from zoo.catalog.entry import Entry
 from zoo.catalog.index_file import SCOPES
 from zoo.catalog.missing_weights import convert_command
-from zoo.errors import ZooError
 from zoo.formatting import format_number
-from zoo.package import schema, strict_json
 
 # what the models of a task do besides finding landmarks
 TASK_VERBS = {"motion-transfer": "animates", "forecasting": "forecasts"}
@@ -21,17 +18,6 @@ RUN_COMMANDS = {
     "forecasting": "keypoint-zoo forecast {name} clip.mp4 --out next.mp4",
 }
 AUTHORS_WEIGHTS = "authors'"
-
-
-def read_package_config(entry: Entry) -> dict[str, Any] | None:
-    """Return ``config.json`` of an entry's folder; None if there is none, or it is not valid."""
-    if entry.folder is not None:
-        with suppress(OSError, RuntimeError, ZooError):  # loading reports what is damaged
-            file = entry.folder / "config.json"
-            config: dict[str, Any] = strict_json.read_json(file, entry.name, inside=entry.folder)
-            strict_json.validate_schema(config, schema.CONFIG_SCHEMA, entry.name)
-            return config
-    return None
 
 
 def describe_outputs(config: Mapping[str, Any]) -> str:
