@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from registry.build import build
 from registry.config import load_config
 from registry.errors import ConfigError, explain_system_libraries
+from registry.findings import Finding, KeypointZooWarning
 from registry.roles import (
     BOTTLENECKS,
     COMPOSITORS,
@@ -60,6 +61,8 @@ __all__ = [
     "TRANSFORMS",
     "WARPS",
     "ConfigError",
+    "Finding",
+    "KeypointZooWarning",
     "build",
     "check",
     "load_config",

@@ -7,19 +7,26 @@ from __future__ import annotations
 
 import json
 import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, Literal, cast
 
-Severity = Literal["note", "warning", "error"]
+Severity = Literal["info", "note", "warning", "error"]
+
+_collected: ContextVar[list[Finding] | None] = ContextVar("collected", default=None)
 
 
 class Finding(str):
     """The result of a check. As a string, it is its message, so it fits any list of notes.
 
+    Store `to_dict` or ``str(finding)``: safe YAML and checkpoints refuse a subclass of ``str``.
+
     Args:
         code: names the kind of finding in ``snake_case``, and stays the same across releases.
         template: the message, with fields for ``str.format``. Users' text belongs in the values.
-        severity: how much it matters.
+        severity: how much it matters. ``info`` is printed without that word.
         values: what was measured, and where.
 
     Example:
@@ -46,7 +53,7 @@ class Finding(str):
     @property
     def line(self) -> str:
         """The message after its severity, for a terminal or a log."""
-        return f"{self.severity}: {self}"
+        return str(self) if self.severity == "info" else f"{self.severity}: {self}"
 
     def to_dict(self) -> dict[str, Any]:
         """Return ``code``, ``severity``, ``message`` and ``values`` as plain data, for JSON."""
@@ -68,14 +75,52 @@ class KeypointZooWarning(UserWarning):
         return cast(Finding, self.args[0])
 
 
+class OutOfDistributionWarning(KeypointZooWarning):
+    """Images look unlike those that a model was trained on."""
+
+
 def format_message(template: str, values: dict[str, Any]) -> str:
     """Return the words of a finding."""
     return template.format(**values)
 
 
-def warn(finding: Finding, stacklevel: int = 1) -> None:
+def as_finding(note: str, code: str, severity: Severity = "warning") -> Finding:
+    """Return a finding as it is, and plain text, such as a plugin's, as one with this code."""
+    return note if isinstance(note, Finding) else Finding(code, "{text}", severity, text=note)
+
+
+def with_origin(note: str, origin: object, code: str, severity: Severity = "warning") -> Finding:
+    """Return `as_finding` of a note, which begins with the file or part that it is about."""
+    finding = as_finding(note, code, severity)
+    values = {**finding.values, "origin": origin}
+    return Finding(finding.code, "{origin}: " + finding.template, finding.severity, **values)
+
+
+def format_line(note: str) -> str:
+    """Return the line that shows a finding or plain text, and tell `collect_findings` of it."""
+    if not isinstance(note, Finding):
+        return note
+    if (collected := _collected.get()) is not None:
+        collected.append(note)
+    return note.line
+
+
+@contextmanager
+def collect_findings() -> Iterator[list[Finding]]:
+    """Yield a list that gains each finding that this thread shows within the block."""
+    findings: list[Finding] = []
+    token = _collected.set(findings)
+    try:
+        yield findings
+    finally:
+        _collected.reset(token)
+
+
+def warn(
+    finding: Finding, stacklevel: int = 1, category: type[Warning] = KeypointZooWarning
+) -> None:
     """Issue a finding as a Python warning; ``stacklevel`` counts from the caller."""
-    warnings.warn(KeypointZooWarning(finding), stacklevel=stacklevel + 1)
+    warnings.warn(category(finding), stacklevel=stacklevel + 1)
 
 
 def _to_plain(value: Any) -> Any:

@@ -46,6 +46,7 @@ from zoo.models.listing import list_entries as list  # noqa: E402
 from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
+    from registry.findings import KeypointZooWarning as KeypointZooWarning
     from registry.runtime.precision import use_precision as use_precision
     from zoo.distillation.distill import distill as distill
     from zoo.fewshot.fit import fit as fit
@@ -69,6 +70,7 @@ if TYPE_CHECKING:
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
+    "KeypointZooWarning": "registry.findings",
     "LivePredictor": "zoo.inference.live",
     "Model": "zoo.models.model",
     "Tracks": "zoo.results.tracks",

@@ -21,6 +21,10 @@ def escape_control_characters(text: str) -> str:
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
+class FormerNameWarning(DeprecationWarning):
+    """An entry was asked for by a name that its index will drop."""
+
+
 class ZooError(Exception):
     """Base class of all errors of the zoo.
 

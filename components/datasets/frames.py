@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections import OrderedDict
 from functools import cached_property, partial
 from itertools import compress
@@ -17,6 +16,10 @@ from components.data.sources.file_frames import FileFrames
 from components.data.store.masked_backgrounds import MaskedBackgrounds
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
+from registry.findings import (
+    warn,
+    with_origin,
+)
 from registry.framing import Framing
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
@@ -148,7 +151,7 @@ class Frames:
                 annotations=annotations,
             )  # fmt: skip
             for note in self._clips.label_notes or ():
-                warnings.warn(f"datasets/frames: {note}", stacklevel=2)
+                warn(with_origin(note, "datasets/frames", "label_note"), stacklevel=2)
             long_clips = np.flatnonzero(self._clips.lengths >= min_frames)
             self.skipped_clips: list[str] = []
             if len(long_clips) < len(self._clips.lengths):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import chain
@@ -25,6 +24,11 @@ from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.datasets.frames import Frames
 from components.ops.flip_order import flip_order
+from registry.findings import (
+    Finding,
+    warn,
+    with_origin,
+)
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array
@@ -215,7 +219,8 @@ class Poses:
             named = name_body_landmarks(labels) if mentioned.isdisjoint(labels.names) else None
             parts[file] = normalize_scores(named or labels)
             if named:
-                remarks.append("note: the 33 numbered keypoints are taken for MediaPipe's body")
+                message = "the 33 numbered keypoints are taken for MediaPipe's body"
+                remarks.append(Finding("mediapipe_assumed", message, "note"))
         return join_poses(parts, remarks), np.array(pose_units)
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
@@ -227,7 +232,7 @@ class Poses:
             raise ValueError(f"datasets/poses: split={split!r} needs a prepared set.")
         labels = read_poses(source).without_boxes()
         for note in labels.notes:
-            warnings.warn(f"datasets/poses: {note}", stacklevel=3)
+            warn(with_origin(note, "datasets/poses", "label_note"), stacklevel=3)
         return labels
 
     def _use_placement(self, placement: Placement) -> None:
@@ -252,11 +257,12 @@ class Poses:
             return
         placement = replace(self._placement, frames=geometry)
         if learned_by and placement.is_reframed:
-            self._remarks += (
-                "warning: the frames of data.train are padded or cropped, but the poses are not, "
-                f"since {learned_by} learns them without frames. If they differ in training.png, "
-                "prepare the poses as you did the frames, or set data.prior.fit=box.",
+            message = (
+                "the frames of data.train are padded or cropped, but the poses are not, since "
+                "{learned_by} learns them without frames. If they differ in training.png, prepare "
+                "the poses as you did the frames, or set data.prior.fit=box."
             )
+            self._remarks += (Finding("unframed_poses", message, learned_by=learned_by),)
         else:
             self._use_placement(placement)
 

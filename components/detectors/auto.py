@@ -15,6 +15,9 @@ from components.data.subjects.footage import Footage
 from components.detectors.features import Features
 from components.detectors.motion import NOTHING_MOVES, Motion
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
 from registry.subjects import Subjects
@@ -69,7 +72,8 @@ class Auto:
         first = None
         if footage.prompt is None and _has_one_background(footage):
             first = _ask(self.static, footage)
-            if not first.doubt and (NOTHING_MOVES not in first.notes or _is_blank(footage)):
+            codes = [note.code for note in first.notes if isinstance(note, Finding)]
+            if not first.doubt and (NOTHING_MOVES.code not in codes or _is_blank(footage)):
                 return first
         try:
             if self._download_error is not None:  # each attempt may wait for a timeout
@@ -82,10 +86,11 @@ class Auto:
                 raise
             self._download_error = error
             first = first or _ask(self.static, footage)
-            warning = (
-                f"warning: {finder_name(self.moving)} would find the subject better, but its "
-                "weights cannot be downloaded. Connect once, and repeat this with another --out."
+            message = (
+                "{finder} would find the subject better, but its weights cannot be downloaded. "
+                "Connect once, and repeat this with another --out."
             )
+            warning = Finding("finder_unavailable", message, finder=finder_name(self.moving))
             return replace(first, notes=[warning, *first.notes])
         # the answer for a static camera stands, unless the other is clear
         return first if first is not None and (second.doubt or not second.tracks) else second

@@ -13,6 +13,9 @@ from components.data.motion.windows import mask_box
 from components.data.subjects.find import POINTING_HINT, describe_absence
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import read_keyframes
+from registry.findings import (
+    Finding,
+)
 from registry.roles import DETECTORS
 from registry.subjects import Mask, Subjects, SubjectTrack
 from registry.type_aliases import Array
@@ -88,7 +91,8 @@ class Features:
         if any(key_masks):
             tracks = _link_masks(propagate_masks(footage, keyframes, key_masks), footage)
         if not tracks:
-            note = f"no subject stands out, so the whole image is used. {POINTING_HINT}"
+            message = "no subject stands out, so the whole image is used. {subject_hint}"
+            note = Finding("no_subject", message, "info", subject_hint=POINTING_HINT)
             return Subjects(notes=[note])
         doubt = ""
         if not is_known and coarse.salience < SURE_SALIENCE:

@@ -46,6 +46,9 @@ from components.data.motion.subject_tracks import (
 from components.data.motion.windows import boxes_around
 from components.data.subjects.find import describe_absence
 from components.data.subjects.footage import Footage
+from registry.findings import (
+    Finding,
+)
 from registry.roles import DETECTORS
 from registry.subjects import Box, Mask, Subjects, SubjectTrack
 from registry.type_aliases import Array
@@ -59,7 +62,7 @@ MAX_JUMP_FRACTION = 0.1  # of the frames; with more jumps, they were picked from
 MIN_BUSY_BLOBS, MIN_BUSY_SPAN = 8, 0.85
 MIN_BUSY_CHANGE = 0.1  # of the pixels; specks of bedding change far fewer
 MAX_LOCATED_LENGTH = 1.5  # of a crop's side; a larger blob in a picture is a change of scene
-NOTHING_MOVES = "nothing moves in it, so the whole image is used."
+NOTHING_MOVES = Finding("nothing_moves", "nothing moves in it, so the whole image is used.", "info")
 
 
 @dataclass

@@ -23,6 +23,9 @@ from components.diagnostics.data_summary import (
 )
 from components.training.fit_encoder import is_frames
 from registry.data.loader import evenly_spaced
+from registry.findings import (
+    Finding,
+)
 from registry.framing import unwrap_dataset
 from registry.image_size import as_pair
 
@@ -32,9 +35,13 @@ MAX_SEARCHED_CLIPS, NUM_STRETCHES = 6, 6  # clips that are searched for cuts, an
 MIN_SEARCHED_SIDE = 64  # pixels; smaller frames have too little detail to tell a cut from a pan
 MIN_CUT_CHANGE = 2.0  # relative to the change just before or after; sparse frames all change much
 MIN_PHOTOGRAPHS = 13  # fewer may be the sparse frames of one recording
+SPLIT_ADVICE = (
+    "Frames of different scenes are then paired as those of one clip. Give each recording a "
+    "folder of its own, or let `keypoint-zoo prepare video` split them at their cuts."
+)
 
 
-def check_clips(dataset: Any) -> Iterator[str]:
+def check_clips(dataset: Any) -> Iterator[Finding]:
     """Yield the warnings on a user's own frames in ``data.train``; only a sample is looked at."""
     frames = unwrap_dataset(dataset)
     if not is_frames(frames):
@@ -50,14 +57,10 @@ def check_clips(dataset: Any) -> Iterator[str]:
     with suppress(*READ_ERRORS):
         problem = problem or _find_cuts(frames, list_used_clips(dataset))
     if problem:
-        yield (
-            f"warning: {problem}. Frames of different scenes are then paired as those of one clip. "
-            "Give each recording a folder of its own, or let `keypoint-zoo prepare video` split "
-            "them at their cuts."
-        )
+        yield problem
 
 
-def _check_shapes(dataset: Any, is_prepared: bool) -> Iterator[str]:
+def _check_shapes(dataset: Any, is_prepared: bool) -> Iterator[Finding]:
     if not (sizes := measure_sizes(dataset)):
         return
     aspects = {size: size[0] / size[1] for size in sizes}
@@ -68,14 +71,17 @@ def _check_shapes(dataset: Any, is_prepared: bool) -> Iterator[str]:
         if sizes[narrow] == sizes[wide]:  # one folder of photographs
             examples[0] = "{} x {}".format(*narrow)
         remedy = "prepare them with --fit pad" if is_prepared else "set data.train.fit=pad"
-        yield (
-            f"warning: the frames of data.train have different shapes, {' and '.join(examples)}. "
-            f"Once stretched, a subject is {ratio:.1f} times as broad in the first. To keep the "
-            f"proportions, {remedy}."
+        message = (
+            "the frames of data.train have different shapes, {examples}. Once stretched, a "
+            "subject is {ratio:.1f} times as broad in the first. To keep the proportions, "
+            "{remedy}."
+        )
+        yield Finding(
+            "mixed_shapes", message, examples=" and ".join(examples), ratio=ratio, remedy=remedy
         )
 
 
-def _find_series(frames: Any) -> str:
+def _find_series(frames: Any) -> Finding | None:
     """Describe a clip in which the numbers of the files start anew, as in a_0, a_1, b_0, b_1."""
     source = frames.frame_source()
     for clip in evenly_spaced(len(source.lengths), MAX_NAMED_CLIPS):
@@ -85,29 +91,34 @@ def _find_series(frames: Any) -> str:
         # the seconds of a time of day start anew too
         series = [p for p, count in patterns.items() if count > 1 and not _has_time(p)]
         if len(series) > 1:
-            return (
-                f"the clip '{source.name(clip)}' has several series of files, {list_some(series)}"
+            message = "the clip '{name}' has several series of files, {series}. " + SPLIT_ADVICE
+            return Finding(
+                "several_series", message, name=source.name(clip), series=list_some(series)
             )
-    return ""
+    return None
 
 
 def _has_time(pattern: str) -> bool:
     return bool(re.search(r"\d\d[-:.]\d\d[-:._]\*|\d\.\*", pattern))
 
 
-def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> str:
+def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> Finding | None:
     """Describe a cut in one of the longest clips."""
     if min(as_pair(frames.image_size)) < MIN_SEARCHED_SIDE:
-        return ""
+        return None
     for name, indices in sorted(clips, key=lambda clip: -len(clip[1]))[:MAX_SEARCHED_CLIPS]:
         if len(indices) >= MIN_PHOTOGRAPHS and are_photographs(*sample_cuts(frames.image, indices)):
-            return f"the frames of the clip '{name}' look like unrelated photographs"
+            message = (
+                "the frames of the clip '{name}' look like unrelated photographs. " + SPLIT_ADVICE
+            )
+            return Finding("photographs", message, name=name)
         ends = np.linspace(indices.start, indices.stop - 1, NUM_STRETCHES + 1, dtype=int)
         for first, last in pairwise(np.unique(ends).tolist() if indices else ()):
             cut = _bisect_cut(frames, first, last)
             if cut is not None and _is_sudden(frames, cut, indices):
-                return f"the clip '{name}' has a cut before its frame {cut - indices.start}"
-    return ""
+                message = "the clip '{name}' has a cut before its frame {frame}. " + SPLIT_ADVICE
+                return Finding("cut_in_clip", message, name=name, frame=cut - indices.start)
+    return None
 
 
 def _bisect_cut(frames: Any, first: int, last: int) -> int | None:

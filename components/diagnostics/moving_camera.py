@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -12,7 +13,11 @@ from components.data.motion.foreground import downscale
 from components.data.store.training_masks import has_training_masks
 from components.training.fit_encoder import is_frames
 from registry.data.loader import LazyDatasets, collate, evenly_spaced, to_batch, training_items
+from registry.findings import (
+    Finding,
+)
 from registry.framing import unwrap_dataset
+from registry.type_aliases import Array
 
 NUM_CAMERA_FRAMES = 7
 PREPARE_HINT = (
@@ -34,12 +39,17 @@ def moves_without_masks(frames: Any) -> bool:
     longest = max(range(len(clips)), key=lambda clip: len(clips[clip]))
     if frames.has_moving_crop(longest):  # its background moves in any case
         return False
-    chosen = (clips[longest][i] for i in evenly_spaced(len(clips[longest]), NUM_CAMERA_FRAMES))
-    images = np.stack([downscale(frames.image(index)) for index in chosen])
+    return camera_moves(frames.image, clips[longest])
+
+
+def camera_moves(read: Callable[[int], Array], indices: Sequence[int]) -> bool:
+    """Return whether the background shifts within a sample of a clip's frames (H, W, 3)."""
+    chosen = (indices[i] for i in evenly_spaced(len(indices), NUM_CAMERA_FRAMES))
+    images = np.stack([downscale(read(index)) for index in chosen])
     return camera_motion(images) > MAX_STATIC_SHIFT
 
 
-def describe_subtraction(module: Any, datasets: LazyDatasets) -> str:
+def describe_subtraction(module: Any, datasets: LazyDatasets) -> Finding | None:
     """Return a warning if a loss or a transform needs masks that it does not get; else nothing.
 
     Args:
@@ -53,14 +63,14 @@ def describe_subtraction(module: Any, datasets: LazyDatasets) -> str:
     ]
     frames = unwrap_dataset(datasets("train"))
     if not parts or not is_frames(frames):
-        return ""
-    problem = f"the camera moves, so {', '.join(parts)} will take background for the subject"
+        return None
+    cure = ""
     if moves_without_masks(frames):
-        return f"warning: {problem}. {PREPARE_HINT}"
-    if not any(finding.get("camera_moves") for finding in frames.findings()):
-        return ""
-    cure = _find_lost_masks(module, datasets)
-    return cure and f"warning: {problem}. {cure}"
+        cure = PREPARE_HINT
+    elif any(finding.get("camera_moves") for finding in frames.findings()):
+        cure = _find_lost_masks(module, datasets)
+    message = "the camera moves, so {parts} will take background for the subject. {cure}"
+    return Finding("masks_needed", message, parts=", ".join(parts), cure=cure) if cure else None
 
 
 def _subtracts(part: Any) -> bool:

@@ -17,6 +17,9 @@ from components.diagnostics.data_summary import READ_ERRORS
 from components.ops.pixel_coordinates import from_pixel
 from components.training.fit_encoder import is_frames
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.findings import (
+    Finding,
+)
 from registry.framing import unwrap_dataset
 from registry.roles import BOTTLENECKS, DATASETS
 from registry.type_aliases import Array
@@ -41,7 +44,7 @@ PLACE_ADVICE = (
 )
 
 
-def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[str]:
+def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[Finding]:
     """Yield the warnings on where the poses of a ``datasets/poses`` lie."""
     prior, frames = datasets("prior"), unwrap_dataset(datasets("train"))
     if (
@@ -61,111 +64,134 @@ def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[str]:
     near_prior: Any = BOTTLENECKS.get("bottlenecks/near_prior")
     if any(isinstance(part, near_prior) for part in pipeline.modules()):
         problems.append(_check_scatter(poses))
-    yield from (f"warning: {problem}" for problem in problems if problem)
+    yield from filter(None, problems)
 
 
-def _check_axes(poses: Array, names: Sequence[str]) -> str:
+def _check_axes(poses: Array, names: Sequence[str]) -> Finding | None:
     head, trunk, wrists, animal_parts = (
         [k for k, name in enumerate(names) if re.search(pattern, name, re.I)]
         for pattern in ("nose|head", "shoulder|hip", "wrist", "tail|paw|hoof|snout")
     )
     if animal_parts or not (head and trunk and wrists):  # only people are known to be upright
-        return ""
+        return None
     right, down = (poses[:, head].mean(axis=1) - poses[:, trunk].mean(axis=1)).T
     if np.mean(down > np.abs(right)) > 1 - MAX_UPRIGHT_SHARE:
-        return "the poses are upside down. If their y grows upwards, set data.prior.y_up=True."
+        message = "the poses are upside down. If their y grows upwards, set data.prior.y_up=True."
+        return Finding("prior_upside_down", message)
     if np.mean(-right > np.abs(down)) > 1 - MAX_UPRIGHT_SHARE:
-        return (
+        message = (
             "the poses lie on their side. Unless your subjects do, x and y are exchanged in them."
         )
-    return ""
+        return Finding("prior_sideways", message)
+    return None
 
 
-def _check_place(poses: Array, subjects: Array | None, names: Sequence[str]) -> str:
+def _check_place(poses: Array, subjects: Array | None, names: Sequence[str]) -> Finding | None:
     is_outside = (np.abs(poses) > 1).any(axis=-1)
     if is_outside.mean() > MAX_OUTSIDE_SHARE:
-        return (
-            f"{is_outside.mean():.0%} of the poses' keypoints lie outside the image, most often "
-            f"{names[is_outside.sum(axis=0).argmax()]}. {SIZE_ADVICE} Leave out keypoints that "
-            "your frames do not show with data.prior.select."
+        message = (
+            "{share:.0%} of the poses' keypoints lie outside the image, most often {name}. "
+            "{size_advice} Leave out keypoints that your frames do not show with "
+            "data.prior.select."
+        )
+        return Finding(
+            "prior_outside",
+            message,
+            share=is_outside.mean(),
+            name=names[is_outside.sum(axis=0).argmax()],
+            size_advice=SIZE_ADVICE,
         )
     if subjects is not None and measure_cover(poses, subjects) >= MIN_COVERED_SHARE:
         return _check_shift(poses, subjects) or _check_length(poses, subjects)
     if (_box_around(poses)[1] < MAX_CORNER_REACH).all():
-        return f"all poses lie in the top left corner, as if they were not in pixels. {SIZE_ADVICE}"
+        message = (
+            "all poses lie in the top left corner, as if they were not in pixels. " + SIZE_ADVICE
+        )
+        return Finding("prior_in_corner", message)
     if subjects is None:
-        return ""
-    return (
-        "the poses lie beside the subjects, or are smaller: their place holds only "
-        f"{measure_cover(poses, subjects):.0%} of what moves in data.train. {PLACE_ADVICE}"
+        return None
+    message = (
+        "the poses lie beside the subjects, or are smaller: their place holds only {share:.0%} of "
+        "what moves in data.train. " + PLACE_ADVICE
     )
+    return Finding("prior_beside_subjects", message, share=measure_cover(poses, subjects))
 
 
-def _check_shift(poses: Array, subjects: Array) -> str:
+def _check_shift(poses: Array, subjects: Array) -> Finding | None:
     """Compare both ends, since what moves may be only a part of a pose, or the other way round."""
     for axis, directions in enumerate((("to the left of", "to the right of"), ("above", "below"))):
         cells = np.searchsorted(subjects.sum(axis=axis).cumsum(), END_SHARES)
         shifts = np.quantile(poses[..., axis], END_SHARES) - from_pixel(cells, MAP_SIZE)
         if shifts.min() > MAX_SHIFT or shifts.max() < -MAX_SHIFT:
-            return (
-                f"the poses lie beside the subjects, {abs(shifts.mean()) / 2:.0%} of the image "
-                f"{directions[int(shifts[0] > 0)]} what moves in data.train. {PLACE_ADVICE}"
+            message = (
+                "the poses lie beside the subjects, {shift:.0%} of the image {direction} what "
+                "moves in data.train. " + PLACE_ADVICE
             )
-    return ""
+            return Finding(
+                "prior_shifted",
+                message,
+                shift=abs(shifts.mean()) / 2,
+                direction=directions[int(shifts[0] > 0)],
+            )
+    return None
 
 
-def _check_length(poses: Array, subjects: Array) -> str:
+def _check_length(poses: Array, subjects: Array) -> Finding | None:
     shares = np.stack((subjects.sum(axis=0), subjects.sum(axis=1))).cumsum(axis=1)
     num_cells = 1 + ((shares > 0.02) & (shares < 0.98)).sum(axis=1).max()
     ratio = 2 * num_cells / MAP_SIZE / _typical_length(poses)
     if ratio >= MIN_SUBJECT_LENGTH:
-        return ""
-    return (
-        f"the poses are {1 / ratio:.1f} times as large as all that moves in data.train. If "
+        return None
+    message = (
+        "the poses are {ratio:.1f} times as large as all that moves in data.train. If "
         "training.png shows smaller subjects than poses, crop the clips with data.train.crop or "
         "`keypoint-zoo prepare video`."
     )
+    return Finding("prior_too_large", message, ratio=1 / ratio)
 
 
 def _typical_length(poses: Array) -> float:
     return max(float(np.median(np.ptp(poses, axis=1).max(axis=1))), np.finfo(float).eps.item())
 
 
-def _check_crops(placement: Placement) -> str:
+def _check_crops(placement: Placement) -> Finding | None:
     frames = placement.frames
     if frames is None or frames.windows is None or (placement.sizes != frames.size).any():
-        return ""
+        return None
     sides = frames.windows[:, 2] * frames.size[0]
     share = np.mean(sides < _typical_length(placement.pixels))
     if share <= MAX_TIGHT_SHARE:
-        return ""
-    return (
-        f"{share:.0%} of the crops of data.train are smaller than a typical pose. If training.png "
+        return None
+    message = (
+        "{share:.0%} of the crops of data.train are smaller than a typical pose. If training.png "
         "shows only a part of the subject, train on the recordings themselves."
     )
+    return Finding("tight_crops", message, share=share)
 
 
-def _check_proportions(placement: Placement) -> str:
+def _check_proportions(placement: Placement) -> Finding | None:
     ratio = placement.stretch
     if max(ratio, 1 / ratio) <= MAX_STRETCH_RATIO:
-        return ""
-    return (
-        f"the poses' images have another shape than the clips, so stretching makes the poses "
-        f"{ratio:.1f} times as broad as the subjects. Check that data.prior.size is their width "
+        return None
+    message = (
+        "the poses' images have another shape than the clips, so stretching makes the poses "
+        "{ratio:.1f} times as broad as the subjects. Check that data.prior.size is their width "
         "and height, and keep the proportions with data.train.fit=crop or pad."
     )
+    return Finding("prior_stretched", message, ratio=ratio)
 
 
-def _check_scatter(poses: Array) -> str:
+def _check_scatter(poses: Array) -> Finding | None:
     scatter = measure_scatter(poses)
     if scatter <= MAX_SCATTER:
-        return ""
-    return (
+        return None
+    message = (
         "this model seeks each keypoint near its usual place, but the poses have none: they "
-        f"scatter by {scatter:.1f} times the radius of their mean, as if the subjects stood "
+        "scatter by {scatter:.1f} times the radius of their mean, as if the subjects stood "
         "anywhere or faced both ways. It is likely to end at the mean pose. Train unpaired_frames "
-        f"instead, with the same data and num_keypoints={poses.shape[1]} num_landmarks=40."
+        "instead, with the same data and num_keypoints={count} num_landmarks=40."
     )
+    return Finding("prior_scattered", message, scatter=scatter, count=poses.shape[1])
 
 
 def measure_scatter(poses: Array) -> float:

@@ -5,35 +5,51 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from registry.findings import (
+    Finding,
+)
+
 # A decay that ends before this share of a run was probably written for a shorter one.
 MIN_DECAY_SHARE = 0.9
 MIN_STEP_SHARE = 0.6  # the last rate of a schedule in steps is meant to hold for a while
 
 
-def describe_early_end(points: Any, iterations: int) -> str:
-    """Return a note if ``train.lr_factors`` has fallen long before a run ends; else ''."""
+def describe_early_end(points: Any, iterations: int) -> Finding | None:
+    """Return a note if ``train.lr_factors`` has fallen long before a run ends."""
     if not points or points[-1][1] >= max(factor for _, factor in points):
-        return ""  # a warm-up
+        return None  # a warm-up
     end, factor = points[-1]
     if end >= iterations * (MIN_STEP_SHARE if points[-2][0] == end else MIN_DECAY_SHARE):
-        return ""
-    return (
-        f"the schedule train.lr_factors ends at iteration {end:g}, so the last "
-        f"{iterations - end:g} of {iterations} iterations run at {100 * factor:g} % of the "
-        "learning rate. To stretch it, set train.lr_factors too."
+        return None
+    message = (
+        "the schedule train.lr_factors ends at iteration {end:g}, so the last {rest:g} of "
+        "{iterations} iterations run at {percent:g} % of the learning rate. To stretch it, set "
+        "train.lr_factors too."
+    )
+    return Finding(
+        "early_schedule_end",
+        message,
+        "info",
+        end=end,
+        rest=iterations - end,
+        iterations=iterations,
+        percent=100 * factor,
     )
 
 
-def describe_scheduler_end(schedulers: Sequence[Mapping[str, Any]], iterations: int) -> str:
-    """Return a note if ``param_scheduler`` ends long before a run does, or after it; else ''."""
+def describe_scheduler_end(
+    schedulers: Sequence[Mapping[str, Any]], iterations: int
+) -> Finding | None:
+    """Return a note if ``param_scheduler`` ends long before a run does, or after it."""
     ends = [_last_change(node, iterations) for node in schedulers if not _is_warm_up(node)]
     end, share = max(ends, default=(iterations, 1.0))
     if share * iterations <= end <= iterations:
-        return ""
-    return (
-        f"the schedule param_scheduler ends at iteration {end}, but the run at {iterations}. To "
+        return None
+    message = (
+        "the schedule param_scheduler ends at iteration {end}, but the run at {iterations}. To "
         "make them agree, change its end, T_max or milestones."
     )
+    return Finding("scheduler_end", message, "info", end=end, iterations=iterations)
 
 
 def _is_warm_up(node: Mapping[str, Any]) -> bool:

@@ -15,6 +15,9 @@ from mmengine.hooks import Hook
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry._compat.import_paths import keep_old_names
+from registry.findings import (
+    format_line,
+)
 from registry.io.atomic import WriteError, atomic_write, translate_disk_errors
 from registry.roles import HOOKS
 from registry.runtime import progress
@@ -170,7 +173,7 @@ class Progress(Hook):  # type: ignore[misc]
         # names need not be UTF-8; stderr, too, shows them with backslashes
         options: dict[str, Any] = {"encoding": "utf-8", "errors": "backslashreplace"}
         with translate_disk_errors(log), log.open("a", **options) as file:
-            file.write(f"{time.strftime('%H:%M:%S')} {text}\n")
+            file.write(f"{time.strftime('%H:%M:%S')} {format_line(text)}\n")
 
 
 def display_name(name: str) -> str:

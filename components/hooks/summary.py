@@ -25,6 +25,10 @@ from registry._compat.import_paths import keep_old_names
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.evaluation.results_table import format_results, summarize_results
+from registry.findings import (
+    as_finding,
+    format_line,
+)
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
@@ -54,11 +58,13 @@ class Summary(Hook):  # type: ignore[misc]
         lines: list[str] = []
         for name in describe_data(job):
             lines += describe_left_out(datasets(name), name)
-        job.data_warnings = list(check_prior(job.module.pipeline, datasets))
+        warnings = list(check_prior(job.module.pipeline, datasets))
         if not job.data.annotated:  # labels hold whatever the shape and the order of the frames
-            job.data_warnings += check_clips(datasets("train"))
-        for line in (*lines, *job.data_warnings):
-            job.progress.say(line)
+            warnings += check_clips(datasets("train"))
+        job.data_warnings = [finding.line for finding in warnings]
+        job.findings += [as_finding(line, "data_note", "info") for line in (*lines, *warnings)]
+        for line in (*lines, *warnings):
+            job.progress.say(format_line(line))
 
     @keep_rng_state()
     def before_train(self, runner: Any) -> None:
@@ -69,6 +75,7 @@ class Summary(Hook):  # type: ignore[misc]
             for line in summarize_setup(runner.job, runner.iter):
                 write_line(line)
             if warning := describe_subtraction(runner.job.module, runner.job.datasets):
+                runner.job.findings.append(warning)
                 runner.job.progress.say(warning)
             if (image := draw_training_images(runner.job)) is not None:
                 write_png(runner.job.work_dir / "training.png", image)
@@ -93,6 +100,7 @@ class Summary(Hook):  # type: ignore[misc]
         }
         files = {name: text for name, text in files.items() if (job.work_dir / name).is_file()}
         verdict = judge_landmarks(job.evaluated(), job.datasets, job.settings.seed)
+        job.findings += verdict
         for line in (
             f"{done}, {describe_peak_memory()} at most",
             *(format_results(job.rows).splitlines() if job.rows else ()),
@@ -103,7 +111,7 @@ class Summary(Hook):  # type: ignore[misc]
             job.progress.log(line)
         scores = summarize_results(job.rows) if job.rows else pixel_error
         scores = [line for line in scores if line not in job.left_out]  # these follow
-        lines = [done, "", *scores, *describe_skipped_scores(job), *verdict]
+        lines = [done, "", *scores, *describe_skipped_scores(job), *map(format_line, verdict)]
         lines += [*job.data_warnings, ""]
         if picture := next((name for name in (*images, "curve.png") if name in files), None):
             lines.append(f"look at {job.work_dir / picture}: {files[picture]}")
@@ -209,7 +217,7 @@ def describe_skipped_scores(job: Any) -> list[str]:
         [] if job.scored else ["no scores: the config has no evaluate section"]
     )
     lines = [f"left out: {note}" for note in notes]
-    if job.left_out and notes[0].startswith("no scores:"):
+    if notes and getattr(notes[0], "code", None) == "no_scores":
         lines[0] += "; training needs none"
     return lines
 

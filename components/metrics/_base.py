@@ -13,6 +13,9 @@ from components.baselines import KeypointBaselines
 from components.ops.image.isotropic import aspect_ratio, axis_scales
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
+from registry.findings import (
+    Finding,
+)
 from registry.type_aliases import Array
 
 Normaliser = Literal["image", "eyes", "pixels"]
@@ -272,7 +275,8 @@ class KeypointScore:
         )
         if unannotated.any():
             indices = ", ".join(map(str, np.flatnonzero(unannotated)))
-            row["warnings"] = [f"keypoints {indices}: annotated in no test frame, so not scored"]
+            message = "keypoints {indices}: annotated in no test frame, so not scored"
+            row["warnings"] = [Finding("unscored_keypoints", message, "note", indices=indices)]
         return row
 
     def score(self, points: Array, of_landmarks: bool = False) -> float:

@@ -33,6 +33,9 @@ from components.ops.stats.ridge import (
 )
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced
+from registry.findings import (
+    Finding,
+)
 from registry.roles import METRICS
 from registry.type_aliases import Array
 
@@ -139,10 +142,18 @@ class Regression(KeypointScore):
         row["extra"]["frames fitted on"] = float(annotated.sum())
         num_parameters = self._features(self.fit_predictions[0], self.intercept).shape[1]
         if annotated.sum() <= num_parameters:
-            row.setdefault("warnings", []).append(
-                f"least squares fits {num_parameters} parameters per coordinate on "
-                f"{annotated.sum()} frames, so its score says little: look at the one with ridge"
+            message = (
+                "least squares fits {num_parameters} parameters per coordinate on {frames} "
+                "frames, so its score says little: look at the one with ridge"
             )
+            finding = Finding(
+                "underdetermined_fit",
+                message,
+                "note",
+                num_parameters=num_parameters,
+                frames=annotated.sum(),
+            )
+            row.setdefault("warnings", []).append(finding)
         complete = np.flatnonzero(is_known.all(axis=-1))
         for count in self.labels:
             if count < len(complete):

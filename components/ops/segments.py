@@ -5,7 +5,6 @@ Legend: B batch, K points, E edges, H W map size.
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Sequence
 from functools import cache
 from importlib.util import find_spec
@@ -17,6 +16,10 @@ from components.ops.backend.tracing import is_traced
 from components.ops.backend.transfer import constant, indices
 from components.ops.grid import Grid, at_least_float32, axis
 from components.ops.image.isotropic import axis_scales, to_isotropic
+from registry.findings import (
+    Finding,
+    warn,
+)
 
 _MIN_SQ_LENGTH = 1e-6  # squared length below which a segment is a point
 
@@ -168,7 +171,8 @@ def _kernel(device: torch.device) -> Callable[[Tensor, Tensor, Tensor], Tensor] 
 
         nearest_segment(*(torch.zeros(shape, device=device) for shape in ((1, 2, 6), (2,), (2,))))
     except Exception as error:  # no C compiler, an old GPU, a read-only cache ...
-        warnings.warn(f"skeletons are drawn without Triton, which failed: {error}", stacklevel=2)
+        message = "skeletons are drawn without Triton, which failed: {error}"
+        warn(Finding("triton_failed", message, error=str(error)), stacklevel=2)
         return None
     return nearest_segment
 

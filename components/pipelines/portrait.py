@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from functools import cache
 from typing import Any
@@ -21,6 +20,10 @@ from components.rendering.portrait.head_warping import HeadWarper
 from components.rendering.portrait.poses import ClipDriver, bend
 from registry._compat.pickles import fills_old_pickles
 from registry.contract import Batch, Landmarks, Outputs, need
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
 from registry.roles import DETECTORS, PIPELINES
 
@@ -178,11 +181,11 @@ class Portrait(RenderingMixin, BasePipeline):
     ) -> ClipDriver:
         """Do what ``driver`` does, with a chosen face of the picture and of the reference frame."""
         if abs(face.turn - driving_face.turn) > self.max_turn:
-            warnings.warn(
+            message = (
                 "the picture and the clip do not match: their faces look in different directions, "
-                "so the result may be distorted. Give two that both look ahead.",
-                stacklevel=2,
+                "so the result may be distorted. Give two that both look ahead."
             )
+            warn(Finding("mismatched_faces", message), stacklevel=2)
         tracker = self.make_face_tracker(reference, driving_face)
         image = windows.cut(source, face.window, self.working_size)
         transfer = ExpressionTransfer(face, image, driving_face, tracker.image, *self.ranges)

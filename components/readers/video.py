@@ -38,6 +38,9 @@ from components.data.subjects.find import DEFAULT_FINDER, MOTION_FINDER, find_su
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
 from registry._compat.pickles import fills_old_pickles
+from registry.findings import (
+    with_origin,
+)
 from registry.io.folders import LeftOut
 from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
@@ -263,7 +266,9 @@ class Video:
             searches = [_Search(subjects, footage.num_frames, None, camera, steps)]
         for search in searches:
             name = f"{clip.name}/{search.region.name}" if search.region else clip.name
-            self.notes += [f"{name}: {note}" for note in search.subjects.notes]
+            self.notes += [
+                with_origin(note, name, "finder_note", "info") for note in search.subjects.notes
+            ]
         if earlier == MOTION_FINDER and not self._finder and not searches[0].camera.is_static:
             self.notes.append(
                 f"{clip.name}: the set already has its crops, which were made for a static camera. "

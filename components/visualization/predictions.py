@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +18,10 @@ from registry.config.sections import parse_section
 from registry.contract import Outputs, need
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
 from registry.errors import format_error
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.protocols import Forecasts
 
 if TYPE_CHECKING:
@@ -93,11 +96,14 @@ def _try_animation(pipeline: Any, source: Tensor) -> Callable[[Tensor], Outputs]
         try:
             need(start_animation(model, source, None)(source), "render")
         except Exception as error:
-            warnings.warn(
-                f"{type(pipeline).__name__} is shown without an animation ({format_error(error)}). "
-                "If it is meant to draw, compare it with registry.protocols.Renders.",
-                stacklevel=2,
+            message = (
+                "{pipeline} is shown without an animation ({error}). If it is meant to draw, "
+                "compare it with registry.protocols.Renders."
             )
+            finding = Finding(
+                "no_animation", message, pipeline=type(pipeline).__name__, error=format_error(error)
+            )
+            warn(finding, stacklevel=2)
             return None
     return start_animation(model, source, None)
 

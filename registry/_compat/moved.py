@@ -132,12 +132,13 @@ MOVED_MODULES = {
     "registry.trial": "registry.training.trial.dry_run",
     "registry.usual": "registry.data.out_of_distribution",
     "registry.weights": "registry.io.external_weights",
+    "components.steps.still_landmarks": "components.diagnostics.verdict",
     "registry.wiring": "registry.field_checks",
 }
 # (old package, present package) -> the modules that moved and kept their names
 _REGROUPED = {
     ("components.steps", "components.diagnostics"): (
-        "clip_checks data_summary moving_camera prior_checks schedule_notes still_landmarks verdict"
+        "clip_checks data_summary moving_camera prior_checks schedule_notes verdict"
     ),
     ("components.steps", "components.wiring"): (
         "conform connect_critics connect_encoder connections"

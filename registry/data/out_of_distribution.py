@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import math
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from itertools import cycle
@@ -24,6 +23,11 @@ from registry.composition.published import infer_as_published
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
+from registry.findings import (
+    Finding,
+    OutOfDistributionWarning,
+    warn,
+)
 from registry.framing import unwrap_dataset
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
@@ -236,21 +240,21 @@ def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str 
         where: start of the warning, such as the file that they are from.
         hint: end of the warning: how to fix it.
     """
-    if message := describe_out_of_distribution(remarks, where, hint):
-        warnings.warn(message, UserWarning, stacklevel=3)
+    if finding := describe_out_of_distribution(remarks, where, hint):
+        warn(finding, stacklevel=3, category=OutOfDistributionWarning)
 
 
-def describe_out_of_distribution(remarks: Sequence[str], where: str, hint: str) -> str:
-    """Return the text of :func:`warn_out_of_distribution`; "" if no warning is due."""
+def describe_out_of_distribution(remarks: Sequence[str], where: str, hint: str) -> Finding | None:
+    """Return the finding of :func:`warn_out_of_distribution`, if one is due."""
     unusual = [remark for remark in remarks if remark]
     if len(unusual) <= MAX_UNUSUAL_FRACTION * len(remarks):
-        return ""
-    subject = (
-        "this image looks" if len(remarks) == 1 else f"{len(unusual)} of {len(remarks)} images look"
-    )
+        return None
+    subject = "this image looks" if len(remarks) == 1 else "{count} of {total} images look"
     pronoun = "its" if len(remarks) == 1 else "their"
-    prefix, suffix = f"{where}: " if where else "", f" {hint}" if hint else ""
-    return (
+    prefix, suffix = "{where}: " if where else "", " {hint}" if hint else ""
+    message = (
         f"{prefix}{subject} unlike those that the model was trained on "
-        f"({unusual[0]}). Do not trust {pronoun} landmarks.{suffix}"
+        f"({{reason}}). Do not trust {pronoun} landmarks.{suffix}"
     )
+    values: dict[str, Any] = {"count": len(unusual), "total": len(remarks), "reason": unusual[0]}
+    return Finding("out_of_distribution", message, where=where, hint=hint, **values)

@@ -78,6 +78,9 @@ def score_predictors(
         key: {name: copy_metric(m) for name, m in metrics.items() if can_score(m, predictor)}
         for key, predictor in predictors.items()
     }
+    for metric in (metric for each in copies.values() for metric in each.values()):
+        if is_shipped(type(metric)) and hasattr(metric, "read_masks_from"):
+            metric.read_masks_from(datasets(split))
     reference_metrics = next(iter(copies.values()))
     metrics_need_fit = any(metric.fits for metric in metrics.values())
     baselines_need_fit = any(hasattr(observer, "predict") for observer in observers)

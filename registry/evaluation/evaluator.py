@@ -34,6 +34,9 @@ from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.rows import Scores, assemble_rows
 from registry.field_checks import find_missing_field
+from registry.findings import (
+    Finding,
+)
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.io.start_weights import Weights, find_changed
@@ -68,7 +71,8 @@ def applicable_metrics(
     on annotated frames, which must not be frames of the split.
     """
     if datasets(split) is None:
-        return {}, [f"no scores: {datasets.absence(split)}"]
+        message = "no scores: {reason}"
+        return {}, [Finding("no_scores", message, "info", reason=datasets.absence(split))]
     skipped = [name for name, m in metrics.items() if m.fits and datasets("fit") is None]
     notes = [f"no {', '.join(skipped)}: {datasets.absence('fit')}"] if skipped else []
     for name, metric in metrics.items():

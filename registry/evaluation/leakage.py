@@ -15,6 +15,9 @@ from torch.nn import functional as F
 from registry.config.sections import parse_section
 from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.findings import (
+    Finding,
+)
 
 THUMBNAIL_SIZE = 32  # pixels; side of the grey images that are compared
 MAX_PIECES = 32
@@ -73,8 +76,8 @@ class LeakageDetector:
         contents = [settings, self.name_digest.hexdigest(), self.keypoint_digest.hexdigest()]
         return hashlib.sha256(json.dumps(contents, sort_keys=True).encode()).hexdigest()[:12]
 
-    def warnings(self, selection: str) -> list[str]:
-        """Return one line for each way in which test data has leaked.
+    def warnings(self, selection: str) -> list[Finding]:
+        """Return a finding for each way in which test data has leaked.
 
         Args:
             selection: how the checkpoint was chosen.
@@ -89,14 +92,32 @@ class LeakageDetector:
                 else FrameSample.from_dataset(self._get_real_dataset(name))
             )
             if duplicates := test.describe_duplicates(sample):
-                lines.append(f"data.{name} has {duplicates}: {effect}")
+                message = "data.{name} has {duplicates}: {effect}"
+                finding = Finding(
+                    "leaked_frames",
+                    message,
+                    "note",
+                    name=name,
+                    duplicates=duplicates,
+                    effect=effect,
+                )
+                lines.append(finding)
         if shared := sorted(self._identities("train") & self._identities("test")):
             suffix = f" and {len(shared) - 3} others" if len(shared) > 3 else ""
-            lines.append(f"data.train and data.test both show {', '.join(shared[:3])}{suffix}")
+            message = "data.train and data.test both show {names}{suffix}"
+            finding = Finding(
+                "leaked_identities", message, "note", names=", ".join(shared[:3]), suffix=suffix
+            )
+            lines.append(finding)
         if num_leaked := test.count_poses_in(self._get_real_dataset("prior")):
-            lines.append(f"data.prior has {num_leaked} of {len(test.poses)} test poses")
+            message = "data.prior has {num_leaked} of {total} test poses"
+            finding = Finding(
+                "leaked_poses", message, "note", num_leaked=num_leaked, total=len(test.poses)
+            )
+            lines.append(finding)
         if parse_section(self.cfg, "evaluate").crop == "gt":
-            lines.append("the test images are cropped by their annotation: part of it shows")
+            message = "the test images are cropped by their annotation: part of it shows"
+            lines.append(Finding("cropped_by_labels", message, "note"))
         return lines
 
     def _get_real_dataset(self, name: str) -> Any:

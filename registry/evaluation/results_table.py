@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
+
+from registry.findings import (
+    as_finding,
+)
 
 RIDGE_KEY = "with ridge"  # key of a metric's extra value, compared with ridge regression baselines
 MAX_EXTRA_LINES = 4  # of one score; more extra values share a line
 MIN_GAIN = 0.01  # over a run's start, as a share of its score; less counts as none
+
+
+def store_notes(notes: Sequence[str]) -> dict[str, Any]:
+    """Return a row's ``warnings`` and ``findings`` as plain data; nothing without notes."""
+    findings = [as_finding(note, "score_note", "note").to_dict() for note in notes]
+    return {"warnings": list(map(str, notes)), "findings": findings} if notes else {}
+
+
+def format_notes(notes: Iterable[str]) -> list[str]:
+    """Return a line for each of the ``warnings`` of rows."""
+    return [as_finding(note, "score_note", "note").line for note in notes]
 
 
 def summarize_results(rows: Sequence[Mapping[str, Any]]) -> list[str]:
@@ -82,7 +97,7 @@ def format_results(rows: list[dict[str, Any]], width: int | None = None) -> str:
 
 def _describe_warnings(rows: Sequence[Mapping[str, Any]]) -> list[str]:
     lines = [text for row in rows for text in row.get("left_out", ())]
-    lines += [f"note: {text}" for row in rows for text in row.get("warnings", ())]
+    lines += format_notes(text for row in rows for text in row.get("warnings", ()))
     return list(dict.fromkeys(lines))
 
 

@@ -13,7 +13,10 @@ from numpy.typing import NDArray
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.evaluation.leakage import LeakageDetector
-from registry.evaluation.results_table import RIDGE_KEY
+from registry.evaluation.results_table import RIDGE_KEY, store_notes
+from registry.findings import (
+    Finding,
+)
 from registry.runtime.precision import PRECISION_KEY
 
 if TYPE_CHECKING:
@@ -60,8 +63,7 @@ def assemble_rows(
             row[PRECISION_KEY] = scores.precision
         if scores.left_out:
             row["left_out"] = scores.left_out
-        if warnings := [*leakage_warnings, *row.get("warnings", ()), *_warn_if_too_exact(row)]:
-            row["warnings"] = warnings
+        row |= store_notes([*leakage_warnings, *row.get("warnings", ()), *_warn_if_too_exact(row)])
         row["higher_is_better"] = metric.higher_is_better
         row["of"] = _describe_protocol(name, metric, cfg, scores.leakage)
         row["crop"] = parse_section(cfg, "evaluate").crop
@@ -153,7 +155,8 @@ def _warn_if_too_exact(row: Mapping[str, Any]) -> list[str]:
     """Return a warning if an error is implausibly small: below a thousandth of the image."""
     if row["unit"] != "% of image" or row["value"] >= 0.1:
         return []
-    return ["the landmarks equal the annotation: is it drawn in the images?"]
+    message = "the landmarks equal the annotation: is it drawn in the images?"
+    return [Finding("too_exact", message, "note")]
 
 
 def name_scores(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:

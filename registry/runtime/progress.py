@@ -14,6 +14,10 @@ from typing import Any, TypeVar
 
 from tqdm import tqdm
 
+from registry.findings import (
+    format_line,
+)
+
 T = TypeVar("T")
 REFRESH_INTERVAL_S = 1.0  # between two updates of a bar on a terminal
 LOG_INTERVAL_S = 10.0  # between two plain lines elsewhere
@@ -196,7 +200,8 @@ def write_status(text: str) -> None:
 
 
 def write_line(text: str) -> None:
-    """Write a line to stderr, above the bars; or to the file of :func:`log_to`."""
+    """Write a line or a finding to stderr, above the bars; or to the file of :func:`log_to`."""
+    text = format_line(text)
     if sys.stderr.isatty() and _log_file.get() is None:
         tqdm.write(f"\r\x1b[K{text}", file=sys.stderr)  # clears a temporary line, if any
     else:

@@ -26,6 +26,9 @@ from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
 from registry.field_checks import check_metrics
+from registry.findings import (
+    Finding,
+)
 from registry.framing import FRAMING_KEY
 from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
@@ -130,6 +133,7 @@ class Job:
             self.feature_cache.enabled = False
         metrics: dict[str, Any] = {}
         self.left_out: list[str] = []
+        self.findings: list[Finding] = []
         if cfg.get("evaluate"):  # find mistakes there before training, not after it
             metrics, self.left_out = applicable_metrics(build_metrics(cfg), self.datasets)
         self.scored = bool(metrics)

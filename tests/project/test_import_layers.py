@@ -159,7 +159,7 @@ def test_ops_know_no_registry_and_no_layers():
     for file, tree in trees():
         if file.startswith("components/ops/"):
             modules = [m for m in imports(tree) if m.split(".")[0] in LAYERS]
-            allowed = ("components.ops", "registry._compat")
+            allowed = ("components.ops", "registry._compat", "registry.findings")
             assert all(m.startswith(allowed) for m in modules), f"{file}: {modules}"
 
 

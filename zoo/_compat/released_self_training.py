@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import warnings
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -31,6 +30,7 @@ from zoo.fewshot.planning.stage_folders import (
     train_stage_folder,
     update_checkpoint_paths,
 )
+from zoo.fewshot.training.network_training import warn_if_fixed
 from zoo.fewshot.training.pseudo_labels import track_labels
 from zoo.models.load import load
 
@@ -83,13 +83,7 @@ def _train_second_stage(
         options: further overrides of the config.
     """
     pseudo_labels = first_stage / PSEUDO_LABELS_FILE
-    trained_iterations = load_config(first_stage / "config.json")["train"]["iterations"]
-    if trained_iterations != cfg["train"]["iterations"]:
-        warnings.warn(
-            f"'{first_stage}' stays at its {trained_iterations} iterations, since the second stage "
-            f"has begun. For a fit of {cfg['train']['iterations']} iterations, give another --out.",
-            stacklevel=2,
-        )
+    warn_if_fixed(first_stage, cfg["train"]["iterations"])
     options = {
         **options,
         "data.train.annotations": str(pseudo_labels.absolute()),

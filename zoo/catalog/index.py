@@ -29,7 +29,7 @@ from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
 from zoo.catalog.method import Method
-from zoo.errors import PluginError, UnknownEntryError, ZooError
+from zoo.errors import FormerNameWarning, PluginError, UnknownEntryError, ZooError
 from zoo.package import strict_json
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ def find_entry(name: str) -> Entry:
             message = (
                 f"'{name}' is now called '{new_name}'; the old name will be removed in {until}."
             )
-            warn_at_caller(message, DeprecationWarning)
+            warn_at_caller("former_name", message, FormerNameWarning)
             return index.entries[new_name]
     import difflib
 
@@ -170,7 +170,7 @@ def _plugin_indices() -> tuple[list[Index], list[str], list[str]]:
                 shadowed.append(f"{conflict}; that of {other.provider} is used.")
         indices.append(index)
     for problem in (*broken, *shadowed):
-        warn_at_caller(f"keypoint-zoo: {problem}", UserWarning)
+        warn_at_caller("invalid_index", f"keypoint-zoo: {problem}")
     return indices, broken, shadowed
 
 

@@ -26,7 +26,6 @@ from __future__ import annotations
 
 import re
 import sys
-import warnings
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
@@ -206,7 +205,7 @@ def _read_results(folder: Path, provider: str) -> tuple[dict[str, Any], ...]:
     except (OSError, RuntimeError, ZooError) as error:  # RuntimeError: a symlink loop
         if not isinstance(error, FileNotFoundError):  # else there is no package: loading says so
             warn_at_caller(
-                f"keypoint-zoo: the index of {provider}: {describe_error(error)}", UserWarning
+                "invalid_results", f"keypoint-zoo: the index of {provider}: {describe_error(error)}"
             )
         return ()
     return tuple(row for row in evaluation["results"] if row["origin"] == "ours")
@@ -227,9 +226,12 @@ def describe_error(error: Exception) -> str:
     return f"there is no {error.filename}." if isinstance(error, FileNotFoundError) else str(error)
 
 
-def warn_at_caller(message: str, category: type[Warning]) -> None:
+def warn_at_caller(code: str, message: str, category: type[Warning] | None = None) -> None:
     """Warn at the caller's line outside this package: only such warnings are shown by default."""
+    from registry.findings import KeypointZooWarning, as_finding, warn  # lazy: imports mmengine
+
     level, frame = 1, sys._getframe()
     while frame.f_back is not None and frame.f_globals.get("__name__", "").split(".")[0] == "zoo":
         level, frame = level + 1, frame.f_back
-    warnings.warn(escape_control_characters(message), category, stacklevel=level)
+    finding = as_finding(escape_control_characters(message), code)
+    warn(finding, level, category or KeypointZooWarning)

@@ -17,8 +17,9 @@ import signal
 import sys
 import threading
 import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -27,7 +28,15 @@ from zoo._compat.command_line import add_retired_flags, former_document, transla
 from zoo.cli.output import BROKEN_PIPE, INTERRUPTED, CommandResult, UsageError, notice
 from zoo.cli.parser import Parser, ParserExit
 from zoo.cli.threads import configure_threads
-from zoo.errors import FAILED, OK, USAGE, NoWeightsError, ZooError, escape_control_characters
+from zoo.errors import (
+    FAILED,
+    OK,
+    USAGE,
+    FormerNameWarning,
+    NoWeightsError,
+    ZooError,
+    escape_control_characters,
+)
 from zoo.formatting import to_json
 
 COMMANDS = {
@@ -58,6 +67,11 @@ exit status:
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
 # These compute next to nothing, or time the variants that the user chooses.
+# Findings import mmengine, which the quick commands must not wait for.
+COMMANDS_WITH_FINDINGS = (
+    "animate", "annotate", "check-data", "distill", "edit", "evaluate", "fit", "predict", "prepare",
+    "train",
+)  # fmt: skip
 COMMANDS_WITHOUT_THREADS = (
     "list",
     "info",
@@ -155,11 +169,9 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
     args, json_file = translate_words(words), None
     try:
         with warnings.catch_warnings(), contextlib.ExitStack() as stack:
-            warnings.showwarning = lambda message, *_, **__: notice(f"warning: {message}")
+            warnings.showwarning = _show_warning
             # warns of an old name; by default Python hides DeprecationWarning from users
-            warnings.filterwarnings("default", "'.*' is now called", DeprecationWarning)
-            # the out-of-distribution warning applies to each input, so show it every time
-            warnings.filterwarnings("always", ".* unlike those that the model was trained on")
+            warnings.simplefilter("default", FormerNameWarning)
             options = _parsed(args)
             if args[0] not in COMMANDS_WITHOUT_THREADS:
                 stack.enter_context(configure_threads())
@@ -177,6 +189,8 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
                 from registry.runtime.precision import use_precision  # lazy: this imports torch
 
                 stack.enter_context(use_precision(precision))
+            if args[0] in COMMANDS_WITH_FINDINGS:
+                run = partial(_run_with_findings, run)
             result: CommandResult = run(**options)
     except BaseException if received else KeyboardInterrupt as error:  # noqa: B030
         # after a signal, a library may have wrapped the interrupt in an error of its own
@@ -223,6 +237,30 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
     elif "--json" in args:  # even if the other arguments are wrong
         text = document
     return _exit_if_distributed(_write_stdout(f"{text}\n" if text else "", result.code))
+
+
+def _run_with_findings(run: Callable[..., CommandResult], /, **options: Any) -> CommandResult:
+    """Run a command, and add the findings that it shows to its document, if that is an object."""
+    from registry.findings import OutOfDistributionWarning, collect_findings, format_line
+
+    warnings.simplefilter("always", OutOfDistributionWarning)  # it applies to each input
+    with collect_findings() as findings:
+        document, lines, code = run(**options)
+        lines = list(map(format_line, lines))
+    document = document if isinstance(document, dict) else to_json(document)
+    if isinstance(document, dict):
+        distinct = {(finding.code, finding): finding.to_dict() for finding in findings}
+        document = {**document, "findings": list(distinct.values())}
+    return CommandResult(document, lines, code)
+
+
+def _show_warning(message: Warning | str, *_: Any, **__: Any) -> None:
+    if finding := getattr(message, "finding", None):
+        from registry.findings import format_line
+
+        notice(format_line(finding))
+    else:  # another library's, perhaps while `registry` is still being imported
+        notice(f"warning: {message}")
 
 
 def _find_peer_failure(error: Exception) -> Exception | None:

@@ -24,9 +24,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(folder: str) -> CommandResult:
     """Run the command."""
     from components.data.sources.native_datasets import check_native_dataset, is_native_dataset
-    from components.data.store.label_checks import Finding, check_labels
+    from components.data.store.label_checks import check_labels
     from components.data.store.reader import FrameStore, is_prepared, prepare_hint
     from components.data.store.validate import validate_store
+    from registry.findings import as_finding
     from registry.wording import format_count
     from zoo.commands.prepare import find_configs_using
     from zoo.fewshot.labels.empty_frames import read_empty
@@ -45,11 +46,11 @@ def run(folder: str) -> CommandResult:
             store = FrameStore(folder, annotations=str(file) if file.is_file() else None)
             num_empty = len(read_empty(store))
         except ValueError as error:
-            findings = [Finding(str(error), is_error=True)]
+            findings = [as_finding(str(error), "unreadable_labels", "error")]
         else:
             findings = check_labels(store)
         for finding in findings:
-            (report.faults if finding.is_error else report.remarks).append(finding.message)
+            (report.faults if finding.severity == "error" else report.remarks).append(finding)
     rows = [("SPLIT", "CLIPS", "FRAMES", "LABELLED")]
     rows += [
         (split or "all", str(counts.clips), str(counts.frames), str(counts.labelled))
@@ -59,12 +60,11 @@ def run(folder: str) -> CommandResult:
     lines = [f"{folder}: {title}, images of {size} pixels", *format_table(rows)]
     if num_empty:
         lines.append(f"marked as empty: {format_count(num_empty, 'frame')}")
-    lines += [f"error: {text}" for text in report.faults]
-    lines += [f"note: {text}" for text in report.remarks]
+    lines += [*report.faults, *report.remarks]
     if report.skipped:
         lines.append(f"left out: {len(report.skipped)}, such as {': '.join(report.skipped[0])}")
     configs = find_configs_using(str(report.about.get("reader")))
-    incomplete = report.faults or any("of the release" in text for text in report.remarks)
+    incomplete = report.faults or any(each.code == "partial_release" for each in report.remarks)
     if configs:
         lines.append(f"{'affects' if incomplete else 'used by'} {', '.join(configs)}")
     if not report.faults:

@@ -68,7 +68,7 @@ def run(
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from registry.evaluation.results_table import align_columns
+    from registry.evaluation.results_table import align_columns, format_notes
     from registry.runtime.device import use_device
     from registry.training.runner import Interrupted
     from zoo.reports.result_tables import collect_notes, comparison_tables, describe_best_baselines
@@ -89,7 +89,7 @@ def run(
         if title == "All":
             lines += [*align_columns(rows, terminal_width()), ""]
             lines += describe_best_baselines(comparison["runs"])
-            lines += [f"note: {note}" for note in collect_notes(comparison["runs"])]
+            lines += format_notes(collect_notes(comparison["runs"]))
             lines += _describe_units(comparison["runs"])
         elif title in ("Choosing without labels", "Failed"):
             lines += [title, *align_columns(rows, terminal_width()), ""]

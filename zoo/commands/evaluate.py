@@ -184,6 +184,7 @@ def _score_keypoints(file: str, labels: str, sigmas: Sequence[float] | None) -> 
             f"'{file}' is not a file of predicted keypoints. With --labels, give the table that "
             "keypoint-zoo predict wrote: NAME_landmarks.csv."
         )
+    from registry.evaluation.results_table import format_notes
     from zoo.evaluation.instance_scores import score_instances
 
     rows = score_instances(file, labels, sigmas=sigmas)
@@ -192,7 +193,7 @@ def _score_keypoints(file: str, labels: str, sigmas: Sequence[float] | None) -> 
         formats = {"": "{:.4f}", "px": "{:.2f} px"}
         value = formats.get(row["unit"], "{}").format(row["value"])
         cells.append([row["metric"], value, str(row["n"]), row["definition"]])
-    notes = [f"note: {text}" for text in rows[0]["warnings"]]
+    notes = format_notes(rows[0]["warnings"])
     return CommandResult(rows, [*format_table(cells, cut=False), *rows[0]["left_out"], *notes])
 
 

@@ -42,6 +42,7 @@ from zoo.cli.output import (
     notice,
 )
 from zoo.errors import OK, PARTIAL, AmbiguousReferenceError, UnknownEntryError
+from zoo.formatting import to_json
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -151,6 +152,7 @@ def _parse_frames(text: str) -> slice:
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from registry.findings import collect_findings
     from registry.runtime import shell
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
@@ -158,7 +160,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     from zoo.inference.predict import predict_to_files
 
     results, left_out = [], dict[str, Exception]()
-    with use_device(device), _explain_wrong_model(options["ref"]):
+    documents = []
+    with use_device(device), _explain_wrong_model(options["ref"]), collect_findings() as findings:
         for result in predict_to_files(**options, on_error=left_out.__setitem__):
             summary = f"{result.table}: {format_count(result.frames, 'frame')}"
             summary += f", {format_count(result.landmarks, 'landmark')}"
@@ -177,6 +180,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
             if result.files:
                 notice(f"in other formats: {', '.join(map(str, result.files))}")
             results.append(result)
+            documents.append(to_json(result) | {"findings": [each.to_dict() for each in findings]})
+            findings.clear()
     # A result in float32 is exact, so only --json tells its reasons.
     for networks in dict.fromkeys(each.networks for each in results if each.precision != EXACT):
         notice(*describe_precisions(networks))
@@ -188,7 +193,7 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     if left_out:
         notice(f"without results, for the reasons above: {', '.join(left_out)}")
     has_damaged_input = left_out or any(result.frames < result.stated for result in results)
-    return CommandResult(results, (), PARTIAL if has_damaged_input else OK)
+    return CommandResult(documents, (), PARTIAL if has_damaged_input else OK)
 
 
 @contextlib.contextmanager

@@ -202,6 +202,7 @@ def _prepare_dataset(
     from components.data.subjects.find import PREPARE_AGAIN_HINT, finder_config
     from registry.build import build
     from registry.config.options import format_option, parse_options
+    from registry.findings import as_finding
     from registry.runtime import shell
     from registry.subjects import Prompt
     from registry.wording import format_count
@@ -272,12 +273,15 @@ def _prepare_dataset(
         )
     lines += _describe_finders(store)
     findings = check_labels(store)
-    lines += reader.notes
-    if any("--subject" in note for note in reader.notes):
+    notes = [as_finding(note, "reader_note", "info") for note in reader.notes]
+    lines += notes
+    if any(note.values.get("subject_hint") for note in notes):
         lines.append(PREPARE_AGAIN_HINT)
-    lines += map(str, findings)
-    document["label_findings"] = findings
-    if any(finding.is_error for finding in findings):
+    lines += findings
+    document["label_findings"] = [
+        {"message": finding, "is_error": finding.severity == "error"} for finding in findings
+    ]
+    if any(finding.severity == "error" for finding in findings):
         return CommandResult(document, lines, FAILED)
     if reader.own_recordings:  # also without new clips: labels may differ, or a call was killed
         from components.data.store.contact_sheets import write_contact_sheets

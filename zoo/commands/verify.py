@@ -30,7 +30,10 @@ def run(ref: str, **options: Any) -> CommandResult:
     report = verify(ref, **options)
     lines = [f"{name} differs by {value:.3g}" for name, value in report.differences.items()]
     lines += [f"problem: {problem}" for problem in report.problems]
-    lines += [f"note: {note}" for note in report.notes]
+    if report.notes:
+        from registry.findings import as_finding  # lazy: this imports mmengine
+
+        lines += [as_finding(note, "package_note", "note").line for note in report.notes]
     if report.ok:
         lines.append(f"{ref}: {report.checked} files are intact, digest {report.digest}")
     return CommandResult(report, lines, OK if report.ok else FAILED)

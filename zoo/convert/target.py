@@ -9,6 +9,9 @@ from typing import Any, NamedTuple
 from registry.config.init_from import flatten
 from registry.config.loader import load_config
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.runtime.progress import write_line
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
@@ -36,7 +39,8 @@ class Target(NamedTuple):
             return self
         listed = ", ".join(f"{key}={value}" for key, value in changed.items())
         if self.entry is None or self.entry.config is None:
-            write_line(f"warning: your config is kept, but {file_name} suggests {listed}")
+            message = "your config is kept, but {file_name} suggests {listed}"
+            write_line(Finding("config_kept", message, file_name=file_name, listed=listed))
             return self
         write_line(f"{file_name} gets the authors' settings: {listed}")
         overrides = {**self.entry.options, **changed}

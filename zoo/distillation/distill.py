@@ -15,6 +15,9 @@ from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.framing import SCORED_SPLITS, summarize
 from registry.image_size import require_square
 from registry.io import checkpoint
@@ -201,10 +204,12 @@ def _fit_images_as_teacher(cfg: dict[str, Any], model: Model) -> None:
     record = model.preprocess.to_record()
     is_like_a_set = record.get("padding") == "edge" or record.get("square")
     if is_like_a_set and not is_prepared(cfg["data"]["train"]["root"]):
-        write_line(
-            f"warning: the teacher has learned from frames that were {summarize(record)}, which "
-            f"only prepare does. Prepare your data with --fit {record['fit']}, and distil on those."
+        message = (
+            "the teacher has learned from frames that were {framing}, which only prepare does. "
+            "Prepare your data with --fit {fit}, and distil on those."
         )
+        finding = Finding("teacher_framing", message, framing=summarize(record), fit=record["fit"])
+        write_line(finding)
     for split in ("train", *SCORED_SPLITS):
         if (dataset := getattr(parse_section(cfg, "data"), split)) is not None:
             if model.preprocess.fit != "stretch":

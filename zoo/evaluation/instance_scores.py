@@ -19,6 +19,7 @@ from registry.evaluation.instance_metrics import (
     match_instances,
     oks_precision,
 )
+from registry.evaluation.results_table import store_notes
 from registry.type_aliases import Array
 from zoo.evaluation.instance_frames import PairedFrames, Poses, pair_frames
 
@@ -99,7 +100,9 @@ def score_instances(
         rows.append(_switches_row(paired.recordings, identities))
     except _NotScoredError as reason:
         left_out.append(f"no identity_switches: {reason}")
-    return [row | {"left_out": left_out, "warnings": paired.notes} for row in rows]
+    return [
+        row | {"left_out": left_out, "warnings": []} | store_notes(paired.notes) for row in rows
+    ]
 
 
 def _row(metric: str, value: float, n: int, definition: str, unit: str = "") -> Row:

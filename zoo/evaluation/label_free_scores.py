@@ -14,6 +14,10 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced, sample_fixed
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.evaluation.evaluator import build_baselines
+from registry.evaluation.results_table import store_notes
+from registry.findings import (
+    Finding,
+)
 from registry.io.start_weights import Weights
 
 METRICS = {
@@ -94,10 +98,12 @@ def score_without_labels(
         except ValueError:  # no clips, or no pairs
             continue
         if name == "jitter" and _shows_photographs(dataset):
-            row["warnings"] = [
+            message = (
                 "consecutive images look unrelated, so disregard jitter: on photographs, it "
                 "rewards landmarks that ignore the image"
-            ]
+            )
+            row["warnings"] = [Finding("jitter_on_photographs", message, "note")]
+        row |= store_notes(row.get("warnings", ()))
         data = {"type": dataset_cfg["type"], "split": f"data.{split}"}
         row |= {"higher_is_better": False, "of": {"metric": METRICS[name], "data": data}}
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": "last"})
@@ -134,7 +140,7 @@ class _FrameGroups:
     def __init__(self, dataset: Any) -> None:
         groups = evenly_spaced(max(len(dataset) // GROUP_SIZE, 1), MAX_FRAMES // GROUP_SIZE)
         indices = [GROUP_SIZE * group + i for group in groups for i in range(GROUP_SIZE)]
-        self.dataset = dataset
+        self.frame_dataset = dataset
         self.indices = [i for i in indices if i < len(dataset)]
 
     def __len__(self) -> int:
@@ -142,4 +148,4 @@ class _FrameGroups:
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return an item."""
-        return dict(self.dataset.sample(self.indices[index], rng))
+        return dict(self.frame_dataset.sample(self.indices[index], rng))

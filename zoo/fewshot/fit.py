@@ -13,6 +13,9 @@ from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
@@ -170,7 +173,15 @@ def _fit(
             "Label more, or leave it out."
         )
     if is_tested and (unused := sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)):
-        write_line(f"note: {unused[0]} has no effect with {MIN_LABELLED_FRAMES} or more labels.")
+        message = "{option} has no effect with {min_labelled_frames} or more labels."
+        finding = Finding(
+            "unused_option",
+            message,
+            "note",
+            option=unused[0],
+            min_labelled_frames=MIN_LABELLED_FRAMES,
+        )
+        write_line(finding)
     initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)
@@ -211,7 +222,7 @@ def _fit(
         if detector is not None and detector.crops is not None:
             data, labels, store = detector.crops, None, FrameStore(detector.crops)
             for finding in check_crops(store):
-                write_line(str(finding))
+                write_line(finding)
         saved_labels = out / TRIALS_DIR / LABELS_FILE
         table = single_poses(store)
         if saved_labels.is_file() and not matches_label_table(saved_labels, table):

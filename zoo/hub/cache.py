@@ -159,7 +159,7 @@ def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str
     """Search the cache for leftovers of interrupted package downloads.
 
     Returns:
-        Pairs of a path and its problem. If the problem begins with ``left over``, the path is a
+        Pairs of a path and its problem. A folder is an incomplete snapshot. Any other path is a
         file that is not needed and has not been touched by a download for an hour.
     """
     problems = []

@@ -9,6 +9,9 @@ import numpy as np
 from components.ops.confidence import MIN_SCORE
 from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import warn_out_of_distribution
+from registry.findings import (
+    Finding,
+)
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from zoo.formatting import format_apart
@@ -90,28 +93,56 @@ class Diagnostics:
         """
         if self._num_surplus > MAX_SURPLUS_SHARE * self._num_frames:
             where = "in the file of regions" if self._chain.region else "with --individuals"
-            write_line(
-                f"{self.name}: there seem to be more {noun_of(self._chain.pose.model).many} than "
-                f"{self._chain.detection.num_individuals} in {self._num_surplus} of "
-                f"{self._num_frames} frames. To keep the others, give their number {where}."
+            message = (
+                "{name}: there seem to be more {subjects} than {limit} in {count} of {total} "
+                "frames. To keep the others, give their number {where}."
             )
+            finding = Finding(
+                "surplus_individuals",
+                message,
+                "info",
+                name=self.name,
+                subjects=noun_of(self._chain.pose.model).many,
+                limit=self._chain.detection.num_individuals,
+                count=self._num_surplus,
+                total=self._num_frames,
+                where=where,
+            )
+            write_line(finding)
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
         if needs_labels:
             mean, least = format_apart(scores.mean(), expected)
-            write_line(
-                f"{self.name} needs labels: its mean score is {mean}, and this model "
-                f"expects at least {least}. Add it to the model's dataset with "
-                f"`keypoint-zoo prepare video {shell.quote(str(self._path))} --out DATA`, label "
-                "the frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
-                "`keypoint-zoo fit DATA --init MODEL`."
+            message = (
+                "{name} needs labels: its mean score is {mean}, and this model expects at least "
+                "{least}. Add it to the model's dataset with `keypoint-zoo prepare video {path} "
+                "--out DATA`, label the frames that `keypoint-zoo annotate DATA --model MODEL` "
+                "proposes, then run `keypoint-zoo fit DATA --init MODEL`."
             )
+            finding = Finding(
+                "needs_labels",
+                message,
+                "info",
+                name=self.name,
+                mean=mean,
+                least=least,
+                path=shell.quote(str(self._path)),
+            )
+            write_line(finding)
         if len(scores) and not expected and (scores <= NOT_FOUND_SCORE).any():
-            write_line(
-                f"{self.name}: the model has not found its subject in "
-                f"{(scores <= NOT_FOUND_SCORE).sum()} of {len(scores)} images, whose points mean "
-                "nothing. --min-score leaves such points out."
+            message = (
+                "{name}: the model has not found its subject in {count} of {total} images, whose "
+                "points mean nothing. --min-score leaves such points out."
             )
+            finding = Finding(
+                "subject_not_found",
+                message,
+                "info",
+                name=self.name,
+                count=(scores <= NOT_FOUND_SCORE).sum(),
+                total=len(scores),
+            )
+            write_line(finding)
         self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:

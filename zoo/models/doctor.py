@@ -64,7 +64,7 @@ def doctor(
 
     for file, problem in cached_problems(cache_dir):
         findings.append(f"{problem}: {file}")
-        if fix and problem.startswith("left over"):
+        if fix and file.is_file():
             os.unlink(file)
     return findings
 
@@ -97,7 +97,7 @@ def _find_empty_mmengine_logs(root: Path) -> list[Path]:
     for parent, names, _ in os.walk(root):
         for name in filter(re.compile(r"\d{8}_\d{6}").fullmatch, sorted(names)):
             path = Path(parent, name)
-            files = {file for file in path.rglob("*") if not file.is_dir()}
+            files = {file for file in path.rglob("*") if file.is_file()}
             log_file = path / f"{name}.log"
             only_logs = files <= {log_file, path / "vis_data" / "config.py"}
             if only_logs and log_file in files and not log_file.stat().st_size:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from functools import cache
 from pathlib import Path
 from types import new_class
@@ -21,6 +20,10 @@ from registry.data.out_of_distribution import (
     NUM_CHECKED_IMAGES,
     OodDetector,
     warn_out_of_distribution,
+)
+from registry.findings import (
+    Finding,
+    warn,
 )
 from registry.image_size import as_pair
 from registry.protocols import TopDownModel, with_defaults
@@ -189,13 +192,16 @@ def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:
     if (is_stretched | is_unsure).mean() > MAX_UNUSUAL_FRACTION:
         problem = "are not square" if is_stretched.any() else "score too low for that"
         option = ", crop=True" if model.instance_detector is None else ""
-        warnings.warn(
+        count = (is_stretched if is_stretched.any() else is_unsure).sum()
+        message = (
             "model.predict expects a square crop around one animal and does not look for it, but "
-            f"{(is_stretched if is_stretched.any() else is_unsure).sum()} of {len(ratios)} images "
-            f"{problem}. For whole frames, use zoo.predict(model, frames{option}).",
-            UserWarning,
-            stacklevel=3,
+            "{count} of {total} images {problem}. For whole frames, use zoo.predict(model, "
+            "frames{option})."
         )
+        finding = Finding(
+            "not_a_crop", message, count=count, total=len(ratios), problem=problem, option=option
+        )
+        warn(finding, stacklevel=3)
 
 
 @cache

@@ -17,6 +17,9 @@ from components.data.media.resize import fit_image
 from components.data.media.transparency import MAX_MEAN_DIFFERENCE, Colour, blend, read_rgba
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import describe_out_of_distribution
+from registry.findings import (
+    Finding,
+)
 from registry.image_size import as_pair
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
@@ -52,11 +55,21 @@ def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> 
         size = distorted[0]
         shape = "a square" if width == height else "that shape"
         hint = hint or f"Crop it to {shape} around its subject."
-        write_line(
-            f"warning: {name}: images of {size[0]} x {size[1]} pixels are squeezed into {width} x "
-            f"{height}, and the model has learned from undistorted ones. Do not trust their "
-            f"landmarks. {hint}"
+        message = (
+            "{name}: images of {columns} x {rows} pixels are squeezed into {width} x {height}, "
+            "and the model has learned from undistorted ones. Do not trust their landmarks. {hint}"
         )
+        finding = Finding(
+            "squeezed_images",
+            message,
+            name=name,
+            columns=size[0],
+            rows=size[1],
+            width=width,
+            height=height,
+            hint=hint,
+        )
+        write_line(finding)
 
 
 def warn_if_transparent(model: Model, path: Path, background: Colour | None, reader: str) -> None:
@@ -76,10 +89,14 @@ def warn_if_transparent(model: Model, path: Path, background: Colour | None, rea
     views = [rgba[..., :3] if each is None else blend(rgba, each) for each in (usual, background)]
     if np.abs(views[0].astype(int) - views[1]).mean() > MAX_MEAN_DIFFERENCE:
         own, other = (f"the colour {c}" if c else "the stored colours" for c in (background, usual))
-        write_line(
-            f"note: {path}: where it is transparent, {reader} takes {own}, and predict {other}. "
-            "For the same landmarks in both, save it on the background of the training frames."
+        message = (
+            "{path}: where it is transparent, {reader} takes {own}, and predict {other}. For the "
+            "same landmarks in both, save it on the background of the training frames."
         )
+        finding = Finding(
+            "transparent_image", message, "note", path=path, reader=reader, own=own, other=other
+        )
+        write_line(finding)
 
 
 def warn_if_unusual(model: Model, images: Sequence[Array], name: str) -> None:
@@ -91,5 +108,5 @@ def warn_if_unusual(model: Model, images: Sequence[Array], name: str) -> None:
     batch = torch.from_numpy(np.stack(sample)).movedim(-1, 1) / 255
     remarks = model.ood_detector.remarks(model, batch.to(next(model.parameters())))
     hint = "What it draws may not resemble the input. Train a model on such recordings."
-    if message := describe_out_of_distribution(remarks, name, hint):
-        write_line(f"warning: {message}")
+    if finding := describe_out_of_distribution(remarks, name, hint):
+        write_line(finding)

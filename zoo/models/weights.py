@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from torch import Tensor, nn
 
+from registry.findings import (
+    as_finding,
+    warn,
+)
 from registry.io.checkpoint import upgrade_state_dict
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, WeightsMismatchError
@@ -52,7 +55,7 @@ def load_weights(
             raise WeightsMismatchError(f"{message} Nothing was loaded.")
         # the error class escapes and shortens text that comes from the package
         warning = WeightsMismatchError(f"{message} The rest stays untrained (strict=False).")
-        warnings.warn(str(warning), UserWarning, stacklevel=4)  # the caller of zoo.load
+        warn(as_finding(str(warning), "partial_weights"), stacklevel=4)  # the caller of zoo.load
     matching = {
         key: tensor
         for key, tensor in state.items()

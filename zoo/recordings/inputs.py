@@ -8,6 +8,9 @@ from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import warn_of_video_alpha
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
+from registry.findings import (
+    Finding,
+)
 from registry.framing import has_same_geometry, summarize
 from registry.runtime.progress import write_line
 from zoo.models.preprocess import Preprocess
@@ -71,7 +74,15 @@ def _check_framing(store: FrameStore, preprocess: Preprocess) -> None:
     """Warn if a set holds whole frames that were not made as the model's training frames."""
     stored, learned = store.describe_fit(), preprocess.to_record()
     if store.has_whole_frames and not has_same_geometry(stored, learned):
-        write_line(
-            f"warning: the frames of '{store.root}' are {summarize(stored)}, but the model's "
-            f"training frames were {summarize(learned)}. Give the recording itself."
+        message = (
+            "the frames of '{root}' are {stored}, but the model's training frames were {learned}. "
+            "Give the recording itself."
         )
+        finding = Finding(
+            "other_framing",
+            message,
+            root=store.root,
+            stored=summarize(stored),
+            learned=summarize(learned),
+        )
+        write_line(finding)

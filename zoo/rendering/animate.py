@@ -25,6 +25,9 @@ from components.rendering.relative_motion import pose_distance
 from registry._compat.pickles import opens_old_pickles
 from registry.contract import Outputs
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.io.folders import check_not_input
 from registry.protocols import Renders
 from registry.runtime.device import select_device
@@ -247,10 +250,11 @@ def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) 
         )
     if count == 1:
         way = "`keypoint-zoo swap`" if is_portrait else "--absolute"
-        write_line(
-            f"warning: '{video.path}' is a single picture, which holds no motion, so nothing will "
-            f"move. Give a video, or copy its pose with {way}."
+        message = (
+            "'{path}' is a single picture, which holds no motion, so nothing will move. Give a "
+            "video, or copy its pose with {way}."
         )
+        write_line(Finding("single_picture", message, path=video.path, way=way))
 
 
 def _write(

@@ -23,12 +23,15 @@ from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from registry.runtime.threads import take_turns
 from zoo.models.load import best_device, load
 from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, select_layer
-from zoo.rendering.display_aspect import Image, display_size, resize
+from zoo.rendering.display_aspect import Image, resize
 from zoo.rendering.driving import DrivingVideo
 from zoo.rendering.subject_windows import SubjectWindows
 
@@ -119,9 +122,8 @@ class Editor:
                 self._drawing.check([image if self._crops else frame], path)
                 is_whole = not (self._crops or preprocess.crop) and len(frame) != frame.shape[1]
                 if is_whole and crop_scale and self._renders.working_size:
-                    write_line(
-                        f"warning: the model expects a crop, and '{path}' is none. Add --crop."
-                    )
+                    message = "the model expects a crop, and '{path}' is none. Add --crop."
+                    write_line(Finding("crop_expected", message, path=path))
             yield image, affine, (path, position)
 
     @torch.no_grad()
@@ -188,10 +190,6 @@ class Editor:
         check_layer(layer, self.layers)
         source = self._drawing.to_tensor([self._canvas(appearance).region])
         return self._renders.renderer(source)(pose)
-
-    def restore_aspect_ratio(self, image: Image, number: int) -> Image:
-        """Resize a square image to the aspect ratio of frame ``number``."""
-        return resize(image, display_size(self.affines[number], (image.shape[0], image.shape[1])))
 
     def handle_request(self, path: str, body: Any) -> Any:
         """Serve the page's ``/state``, ``/image/N``, ``/points/N`` and ``/redraw/N``.

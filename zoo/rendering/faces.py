@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -18,6 +17,10 @@ from components.rendering.portrait.clip_survey import Clip, survey_clip
 from components.rendering.portrait.face_finding import NO_FACE, Box
 from components.rendering.portrait.reference_frame import Reference, choose_reference
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.runtime.progress import write_line, write_status
 from zoo.rendering.canvas import Canvas, Drawing, to_crop
 from zoo.rendering.display_aspect import Image
@@ -134,11 +137,11 @@ def _frame_heads(heads: Tensor, size: Sequence[int]) -> Crop:
     centre = centres.quantile(0.5, dim=0)
     side = CROP_SIDE * float((heads[:, :, 0] * pixels).norm(dim=1).median())
     if (centres - centre).abs().max() > MAX_CROP_SHIFT * side:
-        warnings.warn(
+        message = (
             "the face of the clip leaves its crop at times, where the result will be distorted. "
-            "Give a clip in which the head stays in one place.",
-            stacklevel=2,
+            "Give a clip in which the head stays in one place."
         )
+        warn(Finding("face_leaves_crop", message), stacklevel=2)
     return window_around(centre.tolist(), (side, side))
 
 

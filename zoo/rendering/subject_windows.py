@@ -24,6 +24,9 @@ from components.data.subjects.find import (
 )
 from components.data.subjects.footage import Footage
 from registry.build import build
+from registry.findings import (
+    with_origin,
+)
 from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line
@@ -84,7 +87,7 @@ class SubjectWindows:
                 "with --subject X,Y."
             )
         for note in found.notes:
-            write_line(f"{path}: {note}")
+            write_line(with_origin(note, path, "finder_note", "info"))
         self._boxes = np.empty((footage.num_frames, 4))
         for track in tracks:
             assert track.crops is not None

@@ -19,6 +19,11 @@ from components.data.formats.labels import Labels, filled_to_dense, from_dense, 
 from components.data.formats.regions import Regions
 from registry._compat.pickles import opens_old_pickles
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+    as_finding,
+    warn,
+)
 from registry.instances import PossibleIdSwitch
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
@@ -157,7 +162,7 @@ class Tracks:
         if labels.format != "npz":
             labels = put_on_time_axis(labels, path)
         for note in labels.notes:
-            warnings.warn(note, stacklevel=2)
+            warn(as_finding(note, "label_note"), stacklevel=2)
         if labels.format in ("", "label_studio"):  # a table or COCO, which lists each name
             labels = replace(labels, frames=list(labels.frames))
         return from_labels(labels)
@@ -262,7 +267,7 @@ class Tracks:
             The smoothed tracks, and the mean distance in pixels by which a point moved.
         """
         if self._may_be_unrelated():
-            warnings.warn(f"{NOT_TRACKED}, so they are not smoothed.", stacklevel=2)
+            warn(Finding("not_smoothed", NOT_TRACKED + ", so they are not smoothed."), stacklevel=2)
             return replace(self, xy=self.xy.astype(np.float32)), 0.0
         before = length // 2
         padding = [(before, length - 1 - before), (0, 0), (0, 0), (0, 0)]
@@ -307,7 +312,8 @@ class Tracks:
         if not self.tracked and self.xy.shape[1] > 1:
             raise ValueError(f"{NOT_TRACKED}, so they have no gaps to fill.")
         if self._may_be_unrelated():
-            warnings.warn(f"{NOT_TRACKED}, so their gaps are not filled.", stacklevel=2)
+            finding = Finding("not_filled", NOT_TRACKED + ", so their gaps are not filled.")
+            warn(finding, stacklevel=2)
             max_gap = 0
         stretches = self._number_stretches()
         xy, frames = self.xy.copy(), np.arange(len(self.xy))[self.predicted]

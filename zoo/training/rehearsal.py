@@ -20,6 +20,10 @@ from registry.composition.failure_notes import get_failure
 from registry.config.loader import load_config
 from registry.config.swaps import get_notes
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+    format_line,
+)
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
 from registry.training.job import Job
@@ -106,7 +110,8 @@ def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
         unscored = {key: value for key, value in cfg.items() if key != "evaluate"}
         with suppress(ConfigError):  # the run itself explains a fault that lies elsewhere
             dry_run(config_to_start(unscored))
-            write_line(f"warning: generated figures cannot be scored by this config: {error}")
+            message = "generated figures cannot be scored by this config: {error}"
+            write_line(Finding("rehearsal_unscored", message, error=str(error)))
             return unscored
     return cfg
 
@@ -127,7 +132,8 @@ def conclude_rehearsal(job: Job, cfg: Mapping[str, Any], iterations: int) -> lis
         package_run(job.work_dir, folder, name="rehearsal", license=UNKNOWN_LICENSE, overwrite=True)
         check_publishable(open_package(folder))
     except (ZooError, ConfigError) as error:
-        lines.append(f"warning: this model could not be published: {error}")
+        message = "this model could not be published: {error}"
+        lines.append(format_line(Finding("unpublishable", message, error=str(error))))
     else:
         lines.append(f"rehearsal: {folder} loads and could be published; nothing was sent")
     return lines + describe_speed(job.progress.records, iterations)
@@ -153,7 +159,8 @@ def _rehearsed_metrics(cfg: Mapping[str, Any]) -> dict[str, Any]:
         try:
             build(node, f"evaluate.metrics.{name}", "metrics")
         except ConfigError as error:
-            write_line(f"warning: {name} is not rehearsed, and would stop the real run: {error}")
+            message = "{name} is not rehearsed, and would stop the real run: {error}"
+            write_line(Finding("not_rehearsed", message, name=name, error=str(error)))
         else:
             metrics[name] = {key: value for key, value in node.items() if key != "activities"}
     return metrics

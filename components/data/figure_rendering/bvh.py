@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 import re
-import warnings
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,6 +16,10 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from components.data.formats.text import read_text
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.type_aliases import Array
 
 END_SITE = "EndSite"  # an End Site is called so, followed by the name of its parent
@@ -71,11 +74,12 @@ def read_bvh(file: Path, poses_per_second: float) -> Capture:
             got_further = isinstance(other, _FrameError) and not isinstance(error, _FrameError)
             raise (other if got_further else error) from None
     if num_unclosed:
-        warnings.warn(
-            f"{file} lacks the closing brace of {num_unclosed} of its joints. If its limbs are "
-            "wrong, export it again.",
-            stacklevel=2,
+        message = (
+            "{file} lacks the closing brace of {num_unclosed} of its joints. If its limbs are "
+            "wrong, export it again."
         )
+        finding = Finding("unclosed_joints", message, file=file, num_unclosed=num_unclosed)
+        warn(finding, stacklevel=2)
     return capture
 
 
@@ -123,11 +127,11 @@ def _read_lines(lines: Iterator[_Line], file: Path, poses_per_second: float) -> 
             raise _FrameError(f"line {number} has {count} numbers for the {width} channels")
     values = np.array([_numbers(line.split(), number) for number, line in rows[::step]])
     if len(rows) < stated:
-        warnings.warn(
-            f"{file} states {stated} frames, but has {len(rows)}. If it was cut short, copy it "
-            "again.",
-            stacklevel=2,
+        message = (
+            "{file} states {stated} frames, but has {count}. If it was cut short, copy it again."
         )
+        finding = Finding("truncated_motion", message, file=file, stated=stated, count=len(rows))
+        warn(finding, stacklevel=2)
     rest = np.array([joint.offset for joint in joints])
     for index, joint in enumerate(joints):
         rest[index] += rest[joint.parent] if joint.parent >= 0 else 0

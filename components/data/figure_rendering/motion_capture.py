@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 import zipfile
 from collections import defaultdict
 from collections.abc import Sequence
@@ -28,6 +27,10 @@ from components.data.figure_rendering.up_axis import (
 )
 from components.data.media.skipped_files import report_skipped
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 
@@ -189,4 +192,13 @@ def _warn(doubts: dict[str, list[Path]], advice: str) -> None:
     for group, phrases in by_files.items():
         listed, more = ", ".join(map(str, group[:MAX_LISTED_FILES])), len(group) - MAX_LISTED_FILES
         listed += f" and {more} more files" * (more > 0)
-        warnings.warn(f"{listed}: {'; '.join(phrases)}. {LOOK} {advice}", stacklevel=4)
+        message = "{listed}: {doubts}. {look} {advice}"
+        finding = Finding(
+            "doubtful_skeleton",
+            message,
+            listed=listed,
+            doubts="; ".join(phrases),
+            look=LOOK,
+            advice=advice,
+        )
+        warn(finding, stacklevel=4)

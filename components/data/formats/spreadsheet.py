@@ -5,7 +5,6 @@ from __future__ import annotations
 import csv
 import math
 import re
-import warnings
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -25,6 +24,10 @@ from components.data.formats.limits import (
 )
 from components.data.formats.text import EncodingError, read_text, stream_lines
 from components.data.media.files import IMAGE_SUFFIXES
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.type_aliases import Array, PathLike
 
 Row = tuple[int, list[str]]  # the row's number in a spreadsheet, and its cells
@@ -282,9 +285,8 @@ class Table:
             label_recurs |= is_summary  # if it recurs, it is the name of a video or keypoint
             previous, is_summary = (number, cells), label.lower().rstrip(":") in _SUMMARIES
         if previous and is_summary and not label_recurs and self.row_numbers:
-            warnings.warn(
-                f"'{self.path}', row {previous[0]} is a summary and is left out.", stacklevel=2
-            )
+            message = "'{path}', row {row} is a summary and is left out."
+            warn(Finding("summary_row", message, path=self.path, row=previous[0]), stacklevel=2)
         elif previous:
             yield previous
 
@@ -327,11 +329,11 @@ def _read_table_text(path: PathLike) -> str:
             and all(row.fullmatch(line) for line in lines[:-1])
         ):
             raise
-        warnings.warn(
-            f"file names in '{path}' are not UTF-8 and are taken byte for byte. If a spreadsheet "
-            "saved it, save it as 'CSV UTF-8'.",
-            stacklevel=2,
+        message = (
+            "file names in '{path}' are not UTF-8 and are taken byte for byte. If a spreadsheet "
+            "saved it, save it as 'CSV UTF-8'."
         )
+        warn(Finding("names_not_utf8", message, path=path), stacklevel=2)
         return b"\r\n".join((head, *lines)).decode("utf-8", "surrogateescape")
 
 

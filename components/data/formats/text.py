@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import os
 import re
-import warnings
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +12,10 @@ from typing import Any
 import yaml
 
 from components.data.formats.limits import MAX_DEPTH, MAX_YAML_BYTES, check_file_size, check_limit
+from registry.findings import (
+    Finding,
+    warn,
+)
 
 _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),  # begins with the mark of UTF-16, so it comes first
@@ -149,10 +152,8 @@ def _decode_windows_1252(data: bytes, path: str | os.PathLike[str]) -> str:
             f"'{path}', line {line}, character {column}: the text is neither UTF-8 nor Western "
             "Windows-1252, and its encoding is not stated. Save it as UTF-8 ('CSV UTF-8' in Excel)."
         )
-    warnings.warn(
-        f"'{path}' is not UTF-8; read as Windows-1252. If names look wrong, save it as UTF-8.",
-        stacklevel=2,
-    )
+    message = "'{path}' is not UTF-8; read as Windows-1252. If names look wrong, save it as UTF-8."
+    warn(Finding("text_not_utf8", message, path=path), stacklevel=2)
     return text
 
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import warnings
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,6 +24,10 @@ from components.data.formats.limits import (
 )
 from components.data.formats.text import decode_text, native_name, read_text, read_yaml
 from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.type_aliases import Array, PathLike
 
 _SPLITS = {"train": "train", "val": "val", "valid": "val", "validation": "val", "test": "test"}
@@ -281,7 +284,8 @@ def _split_sources(path: Path, config: dict[str, Any], key: str) -> Iterator[Pat
                 "'train'."
             )
         else:  # Roboflow lists splits that it did not export
-            warnings.warn(f"'{path}': '{entry}' of '{key}' does not exist.", stacklevel=2)
+            message = "'{path}': '{entry}' of '{key}' does not exist."
+            warn(Finding("missing_entry", message, path=path, entry=entry, key=key), stacklevel=2)
 
 
 def _split_images(path: Path, config: dict[str, Any], key: str) -> Iterator[Path]:
@@ -324,10 +328,11 @@ def _warn_of_orphans(path: Path, expected: set[Path], config: dict[str, Any]) ->
         return  # a list selects some of the images
     files = {file for folder in {p.parent for p in expected} for file in folder.glob("[!.]*.txt")}
     if orphans := sorted(file for file in files - expected if file.name != "classes.txt"):
-        warnings.warn(
-            f"{len(orphans)} label files of '{path}' have no image, such as '{orphans[0]}'.",
-            stacklevel=3,
+        message = "{count} label files of '{path}' have no image, such as '{example}'."
+        finding = Finding(
+            "labels_without_image", message, count=len(orphans), path=path, example=orphans[0]
         )
+        warn(finding, stacklevel=3)
 
 
 def _read_labels(

@@ -7,7 +7,6 @@ and prepared sets were made from the stored values.
 from __future__ import annotations
 
 import io
-import warnings
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from pathlib import Path
@@ -26,6 +25,10 @@ from components.data.media.images import (
 )
 from components.data.media.transparency import Colour, blend, read_on
 from components.data.media.video import iter_frames
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.framing import WHITE
 
 DEEP_MODES = ("I", "F")  # first letters of the grey modes that Pillow would clip to 8 bits
@@ -33,7 +36,7 @@ PROFILE_MODES = {"1": "L", "L": "L", "LA": "L", "CMYK": "CMYK"}  # of all other 
 # HEIF may state its colours by the codes of ITU-T H.273. These are sRGB, near it, or unspecified.
 SRGB_CODES = {"color_primaries": (1, 2, 5, 6), "transfer_characteristics": (1, 2, 4, 6, 13, 14, 15)}
 PROFILE_WARNING = (
-    "the colour profile of '{}' cannot be used, so its colours are taken as sRGB. "
+    "the colour profile of '{path}' cannot be used, so its colours are taken as sRGB. "
     "If they look wrong, save the image again in sRGB."
 )
 
@@ -58,7 +61,7 @@ def read_displayed(
             profile = opened.info.get("icc_profile")
             codes = None if profile else opened.info.get("nclx_profile")
             if codes and any(codes[name] not in srgb for name, srgb in SRGB_CODES.items()):
-                warnings.warn(PROFILE_WARNING.format(path), stacklevel=2)
+                warn(Finding("colour_profile", PROFILE_WARNING, path=path), stacklevel=2)
             if opened.mode.startswith(DEEP_MODES) or not profile:
                 return stored
             image = ImageOps.exif_transpose(opened)
@@ -71,7 +74,7 @@ def read_displayed(
         transform = _transform_to_srgb(profile, mode)
         colours = transform.apply(colours if mode == "RGB" else image.convert(mode))
     except (ImageCms.PyCMSError, OSError):
-        warnings.warn(PROFILE_WARNING.format(path), stacklevel=2)
+        warn(Finding("colour_profile", PROFILE_WARNING, path=path), stacklevel=2)
     if background is None:
         return np.array(colours)
     colours.putalpha(rgba.getchannel("A"))

@@ -18,6 +18,9 @@ from components.data.media.images import (
     read_image,
 )
 from components.data.media.video import VideoReader
+from registry.findings import (
+    Finding,
+)
 from registry.framing import STORED
 from registry.runtime.progress import write_line
 
@@ -99,11 +102,12 @@ def warn_of_video_alpha(path: Path, background: Colour | None) -> None:
     if background is None or (rgba := _read_video_rgba(path)) is None:
         return
     if np.abs(blend(rgba, background).astype(int) - rgba[..., :3]).mean() > MAX_MEAN_DIFFERENCE:
-        write_line(
-            f"warning: {path}: a video is read with the colours that it stores where it is "
-            f"transparent, but the model expects {background} there. Save it on that colour, or "
-            "give its frames as PNG files."
+        message = (
+            "{path}: a video is read with the colours that it stores where it is transparent, but "
+            "the model expects {background} there. Save it on that colour, or give its frames as "
+            "PNG files."
         )
+        write_line(Finding("transparent_video", message, path=path, background=background))
 
 
 def _read_video_rgba(path: Path) -> Frame | None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import warnings
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -29,6 +28,10 @@ from components.data.media.seeking import FrameCursor, checksum
 from components.data.media.tiff import TIFF_SIGNATURES
 from components.data.media.tiff_decoder import TiffDecoder
 from components.data.media.timestamps import clean_timestamps, index_to_ms
+from registry.findings import (
+    Finding,
+    warn,
+)
 
 if TYPE_CHECKING:
     from components.data.media.decoder import VideoDecoder
@@ -168,11 +171,11 @@ class VideoReader:
     def _report_damage(self, missing: int, count: str) -> None:
         is_known, self.missing = bool(self.missing), max(self.missing, missing)
         if self.warn and not is_known:
-            warnings.warn(
-                f"'{self.path}' is damaged or cut short: {count} frames could be read. If you "
-                "can, copy or download it again.",
-                stacklevel=5,
+            message = (
+                "'{path}' is damaged or cut short: {count} frames could be read. If you can, copy "
+                "or download it again."
             )
+            warn(Finding("damaged_video", message, path=self.path, count=count), stacklevel=5)
 
     def timestamps(self, times_ms: Sequence[float] | None = None) -> NDArray[np.float64] | None:
         """Return the time of each frame (T,) in seconds from the first, from the container.

@@ -7,6 +7,9 @@ from collections.abc import Collection, Iterable, Sequence
 import numpy as np
 
 from components.data.motion.lighting import MIN_GAIN
+from registry.findings import (
+    Finding,
+)
 
 MAX_LISTED_RANGES = 4
 MIN_REPORTED_GAIN = 1.25  # ratio of the brightest to the darkest frame
@@ -15,9 +18,11 @@ LABELS_HINT = (
     "--set autocrop=false, then `annotate` and `fit`."
 )
 FEATURES_HINT = "For such a recording, try --finder features."
-UNSTEADY_NOTE = (
+UNSTEADY_NOTE = Finding(
+    "unsteady_image",
     "much of the image changes, as when the camera moves or the subject is very close, so the "
-    f"whole image is used. {FEATURES_HINT}"
+    "whole image is used. " + FEATURES_HINT,
+    "info",
 )
 
 
@@ -42,23 +47,27 @@ def describe_disturbances(
         intruded: frames in which something reaches into the image.
         unsure: frames in which the crop may miss its subject.
     """
-    notes = []
+    notes: list[str] = []
     lit = [gain for gain in gains if gain >= MIN_GAIN]
     if lit and max(lit) > MIN_REPORTED_GAIN * min(lit):
-        notes.append(
-            f"the light changes, down to {100 * min(lit) / max(lit):.0f} % of its brightest. The "
-            "crop allows for that, but methods that learn a background expect steady light."
+        message = (
+            "the light changes, down to {percent:.0f} % of its brightest. The crop allows for "
+            "that, but methods that learn a background expect steady light."
         )
+        notes.append(Finding("changing_light", message, "info", percent=100 * min(lit) / max(lit)))
     if dark := [t for t, gain in enumerate(gains) if gain < MIN_GAIN]:
-        notes.append(f"it is too dark to find a subject in {format_frames(dark)}.")
+        message = "it is too dark to find a subject in {frames}."
+        notes.append(Finding("dark_frames", message, "info", frames=format_frames(dark)))
     if intruded:
-        notes.append(
-            f"something at the edge of the image, such as a hand or a shadow, is ignored in "
-            f"{format_frames(intruded)}."
+        message = (
+            "something at the edge of the image, such as a hand or a shadow, is ignored in "
+            "{frames}."
         )
+        notes.append(Finding("intruder", message, "info", frames=format_frames(intruded)))
     if unsure:
-        notes.append(
-            f"the crop is unsure in {format_frames(unsure)}, where the subject is hidden or seems "
-            "to jump. Check them."
+        message = (
+            "the crop is unsure in {frames}, where the subject is hidden or seems to jump. Check "
+            "them."
         )
+        notes.append(Finding("unsure_crop", message, "info", frames=format_frames(unsure)))
     return notes

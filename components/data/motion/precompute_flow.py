@@ -26,6 +26,9 @@ from components.layers.pretrained.raft import Raft
 from registry.build import build
 from registry.data.loader import init_worker
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.io import provenance
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_folder
@@ -69,10 +72,15 @@ def prepare_flow(
         network = loss.get("network", "raft_small")
         uses_network = loss["type"] == "losses/flow_agreement" and loss.get("weights")
         if uses_network and network != estimator:
-            say(
-                f"note: the config compares this flow with that of {network} in renders, which is "
-                f"not the same with {estimator}. Give --estimator {network}, or train with "
+            message = (
+                "the config compares this flow with that of {network} in renders, which is not "
+                "the same with {estimator}. Give --estimator {network}, or train with "
                 "weights=None of that loss."
+            )
+            say(
+                Finding(
+                    "other_flow_estimator", message, "note", network=network, estimator=estimator
+                ).line
             )
     out = out or node.get("flow", "exact")
     if out in ("exact", "dis"):

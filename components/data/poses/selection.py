@@ -9,6 +9,9 @@ from itertools import compress
 import numpy as np
 
 from components.data.formats.labels import Labels
+from registry.findings import (
+    Finding,
+)
 from registry.runtime import shell
 from registry.type_aliases import Array
 
@@ -67,12 +70,19 @@ def select_poses(
         if faults.any()
     ]
     if is_exempt.any():
-        lines.append(
-            f"warning: nearly all poses have {low_score}, so these unsure keypoints are used as "
-            f"they are: {_name_commonest(is_unsure & is_exempt, names)}. {advice}".rstrip()
+        unsure = _name_commonest(is_unsure & is_exempt, names)
+        ending = advice and f" {advice}"
+        message = (
+            "nearly all poses have a score below data.prior.min_score={min_score:g}, so these "
+            "unsure keypoints are used as they are: {unsure}.{ending}"
         )
+        finding = Finding(
+            "unsure_keypoints", message, min_score=min_score, unsure=unsure, ending=ending
+        )
+        lines.append(finding)
     elif advice:
-        lines.append(f"warning: most poses are incomplete or unsure. {advice}")
+        message = "most poses are incomplete or unsure. {advice}"
+        lines.append(Finding("unsure_poses", message, advice=advice))
     return is_complete & ~is_refused.any(axis=1), lines
 
 

@@ -19,6 +19,9 @@ from components.data.formats.yolo import is_yolo
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import describe_skipped
 from components.data.store.database import is_prepared
+from registry.findings import (
+    Finding,
+)
 
 # Of files that differ only in these, as DeepLabCut's table and its HDF5 file do, the first is read.
 POSE_SUFFIXES = (".csv", ".tsv", ".json", ".xml", ".slp", ".h5", ".hdf5", ".npz", ".nwb")
@@ -112,7 +115,11 @@ def join_poses(parts: Mapping[str, Labels], remarks: list[str]) -> Labels:
     names = list(dict.fromkeys(name for labels in renamed.values() for name in labels.names))
     for file, labels in renamed.items():
         if lacking := [name for name in names if name not in labels.names]:
-            remarks.append(f"note: '{file}' lacks {', '.join(lacking)}, unlike other files")
+            message = "'{file}' lacks {names}, unlike other files"
+            finding = Finding(
+                "missing_keypoints", message, "note", file=file, names=", ".join(lacking)
+            )
+            remarks.append(finding)
             break
     count = sum(map(len, parts.values()))
     check_shape(first_file, count, len(names))

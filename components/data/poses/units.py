@@ -7,6 +7,9 @@ from typing import Literal
 import numpy as np
 
 from components.ops.pixel_coordinates import to_pixel
+from registry.findings import (
+    Finding,
+)
 from registry.type_aliases import Array
 
 Units = Literal["auto", "pixels", "fractions", "percent", "normalized", "world"]
@@ -67,10 +70,11 @@ def describe_guess(units: Array, sizes: Array, *, needs_places: bool) -> list[st
         if not sizes[units == "fractions"].all():
             lines[0] += ". If its shape is not that of your frames, set data.prior.size"
     if "world" in units and needs_places:
-        lines.append(
-            "warning: the coordinates of data.prior are neither pixels nor fractions from the top "
-            "left corner. They are taken for world units, such as metres, so each pose gets a "
-            "random size and place, as with data.prior.fit=box. If they span the image from -1 to "
-            "1, set data.prior.units=normalized."
+        message = (
+            "the coordinates of data.prior are neither pixels nor fractions from the top left "
+            "corner. They are taken for world units, such as metres, so each pose gets a random "
+            "size and place, as with data.prior.fit=box. If they span the image from -1 to 1, set "
+            "data.prior.units=normalized."
         )
+        lines.append(Finding("world_units", message))
     return lines

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Sequence
+
+from registry.findings import (
+    Finding,
+    warn,
+)
 
 
 def warn_of_unmatched(
@@ -17,8 +21,16 @@ def warn_of_unmatched(
     for argument, patterns in (("include", include), ("exclude", exclude)):
         for pattern in patterns:
             if not has_match(pattern):
-                warnings.warn(
-                    f"the pattern {pattern!r} of {argument} matches no clip of '{root}', so it "
-                    f"{argument}s nothing. Its clips have names like {', '.join(names[:5])}.",
-                    stacklevel=2,
+                message = (
+                    "the pattern {pattern!r} of {argument} matches no clip of '{root}', so it "
+                    "{argument}s nothing. Its clips have names like {names}."
                 )
+                finding = Finding(
+                    "unmatched_pattern",
+                    message,
+                    pattern=pattern,
+                    argument=argument,
+                    root=root,
+                    names=", ".join(names[:5]),
+                )
+                warn(finding, stacklevel=2)

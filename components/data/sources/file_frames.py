@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import warnings
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -28,6 +27,10 @@ from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
+from registry.findings import (
+    warn,
+    with_origin,
+)
 from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair, aspect_of
 from registry.runtime.progress import track_progress
@@ -114,7 +117,7 @@ class FileFrames:
         """Read the labels, and find the one row of each labelled frame."""
         labels, sizes = read_labels(file).without_boxes(), self.lengths.tolist()
         for note in labels.notes:
-            warnings.warn(f"datasets/frames: {note}", stacklevel=4)
+            warn(with_origin(note, "datasets/frames", "label_note"), stacklevel=4)
         recordings = [clip.describe([root], length) for clip, length in zip(self._clips, sizes)]
         labels = match_frames(labels, file, recordings, "datasets/frames", is_partial=is_filtered)
         self._labels = _concatenate_individuals(labels)

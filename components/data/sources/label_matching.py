@@ -5,7 +5,6 @@ from __future__ import annotations
 import filecmp
 import os
 import re
-import warnings
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
@@ -23,6 +22,10 @@ from components.data.formats.spreadsheet import is_image_name
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.sources.moved_files import fold_name, path_parts
+from registry.findings import (
+    as_finding,
+    warn,
+)
 from registry.type_aliases import Array
 
 Parts = tuple[str, ...]  # of a path, without case and suffixes
@@ -145,7 +148,7 @@ def named_after(file: str | os.PathLike[str]) -> str:
 
 
 def _warn(text: str) -> None:
-    warnings.warn(text, stacklevel=4)
+    warn(as_finding(text, "label_note"), stacklevel=4)
 
 
 def _with_known_suffix(video: str) -> str:

@@ -22,6 +22,11 @@ from components.data.media.resize import fit_affine, to_pixels
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import are_fractions
 from components.data.store.reader import FrameStore
+from registry.findings import (
+    Finding,
+    Severity,
+    as_finding,
+)
 from registry.type_aliases import Array
 
 # The labels of the papers' datasets are taken as they were released.
@@ -35,17 +40,13 @@ MARGIN = 0.1  # in sides of the frame; people guess points that are just outside
 MAX_COPY_DISTANCE = 0.05  # in sizes of an instance
 
 
-class Finding(NamedTuple):
-    """A sentence or two on the frames, the cause and the remedy.
+class _Fault(NamedTuple):
+    """What several recordings may share; it becomes one finding with the frames of all."""
 
-    An error makes training pointless. Anything else may be intended, or concerns few labels.
-    """
-
-    message: str
-    is_error: bool = False
-
-    def __str__(self) -> str:
-        return f"{'error' if self.is_error else 'note'}: {self.message}"
+    code: str
+    template: str
+    severity: Severity = "note"  # an error makes training pointless
+    cause: str = ""
 
 
 @dataclass(frozen=True)
@@ -93,24 +94,24 @@ def check_labels(store: FrameStore) -> list[Finding]:
     recordings = defaultdict(list)
     for row, clip in enumerate(instances.views[:, 0].tolist()):
         recordings[files[clip]].append(row)
-    found: dict[Finding, list[int]] = defaultdict(list)  # one finding for all its recordings
+    found: dict[_Fault, list[int]] = defaultdict(list)  # one finding for all its recordings
     usable: list[int] = []
     for rows in recordings.values():
         recording = instances[rows]
-        findings = list(_check_geometry(recording))
-        if not any(finding.is_error for finding, _ in findings):  # the rest would follow from it
-            findings += [*_find_stand_ins(recording), *_find_double_instances(recording)]
+        faults = list(_check_geometry(recording))
+        if not any(fault.severity == "error" for fault, _ in faults):  # the rest would follow
+            faults += [*_find_stand_ins(recording), *_find_double_instances(recording)]
             usable += rows
-        for finding, where in findings:
-            found[finding] += np.array(rows)[where].tolist()
+        for fault, where in faults:
+            found[fault] += np.array(rows)[where].tolist()
     remedy = "Check these labels."
     if store.crop_scale is not None:
         remedy = "If they are right, prepare with --set autocrop=false or a larger crop_scale."
     return [
-        *(Finding(note) for note in store.label_notes or ()),
+        *(as_finding(note, "label_note", "note") for note in store.label_notes or ()),
         *(
-            Finding(message.replace("{frames}", instances[rows].frames()), is_error)
-            for (message, is_error), rows in found.items()
+            Finding(code, template, severity, cause=cause, frames=instances[rows].frames())
+            for (code, template, severity, cause), rows in found.items()
         ),
         *_find_copied_frames(instances[usable]),
         *_check_crops(instances[usable], remedy),
@@ -139,7 +140,7 @@ def _read_instances(store: FrameStore) -> _Instances:
     )
 
 
-def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
+def _check_geometry(labels: _Instances) -> Iterator[tuple[_Fault, Array]]:
     """Yield findings on the scale and orientation of a recording's labels, with their rows."""
     frames, everywhere = labels.by_frame(), np.ones(len(labels.xy), bool)
     sample = frames[:: math.ceil(len(frames) / MAX_FRAMES)]
@@ -152,17 +153,17 @@ def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
             "the labels of {frames} all lie in the first pixel, so they are fractions of the "
             "frame. Give them in pixels, or state each frame's width and height in the file."
         )
-        yield Finding(message, True), in_fractions
+        yield _Fault("fractional_labels", message, "error"), in_fractions
         return
     cause, are_on_subject = None, False
     if (masks := _subject_masks(labels, sample, sizes, images)) is not None:
         cause, are_on_subject = _explain_misses([labels.xy[rows] for rows in sample], *masks)
     if cause:
-        message = f"the labels of {{frames}} miss the animal, but fit it if {cause}. "
-        yield (
-            Finding(message + "Give them in pixels from the top left of these frames.", True),
-            everywhere,
+        message = (
+            "the labels of {frames} miss the animal, but fit it if {cause}. Give them in pixels "
+            "from the top left of these frames."
         )
+        yield _Fault("misplaced_labels", message, "error", cause), everywhere
         return
     outside = np.abs((labels.xy + 0.5) / sizes[:, None] - 0.5).max(axis=-1) > 0.5 + MARGIN
     is_known = np.isfinite(sizes[:, 0])
@@ -173,8 +174,9 @@ def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
             cause = "They would fit with x and y exchanged, or if an EXIF rotation was ignored."
         elif share:
             cause = "They may be those of a larger copy of the frames, or have another origin."
-        message = f"labels of {{frames}} lie far outside the frame. {cause}"
-        yield Finding(message, bool(share > 0.5)), outside.any(axis=1)
+        message = "labels of {frames} lie far outside the frame. {cause}"
+        severity: Severity = "error" if share > 0.5 else "note"
+        yield _Fault("labels_outside", message, severity, cause), outside.any(axis=1)
     elif not are_on_subject and len(frames) >= 2 * MIN_FRAMES and is_known.any():
         reach = np.nanmax(labels.xy / sizes[:, None])
         if reach < 0.5 or (points.max() <= 100 and np.nanmedian(sizes, axis=0).min() > 150):
@@ -182,7 +184,7 @@ def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
                 "the labels of {frames} all lie in the top left of the frame. Check that they are "
                 "in pixels, not in percent or of a smaller, resized copy."
             )
-            yield Finding(message), everywhere
+            yield _Fault("labels_in_corner", message), everywhere
 
 
 def _frame_sizes(labels: _Instances, sample: list[list[int]]) -> tuple[Array, list[Path]]:
@@ -305,7 +307,7 @@ def _explain_misses(
     return cause if is_explained else None, False
 
 
-def _find_stand_ins(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
+def _find_stand_ins(labels: _Instances) -> Iterator[tuple[_Fault, Array]]:
     """Yield the places to which keypoints jump, away from the rest of the animal."""
     xy, placed = labels.xy, labels.placed
     places, counts = np.unique(xy[placed], axis=0, return_counts=True)
@@ -316,11 +318,13 @@ def _find_stand_ins(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
         here = (xy == places[index]).all(axis=-1)
         if is_usual[index] or _is_detached(xy, here):
             names = ", ".join(np.array(labels.store.keypoint_names)[here.any(axis=0)])
+            x, y = places[index]
+            cause = f"{x:g}, {y:g} is the place of {names}"
             message = (
-                "{:g}, {:g}".format(*places[index]) + f" is the place of {names} in {{frames}}. If "
-                "it stands for a hidden point, leave the point empty, or it is learned there."
+                "{cause} in {frames}. If it stands for a hidden point, leave the point empty, or "
+                "it is learned there."
             )
-            yield Finding(message), here.any(axis=1)
+            yield _Fault("stand_in", message, cause=cause), here.any(axis=1)
 
 
 def _is_detached(xy: Array, here: Array) -> bool:
@@ -341,7 +345,7 @@ def _is_detached(xy: Array, here: Array) -> bool:
     return len(is_far) > 1 and bool(np.mean(is_far) > 0.5)
 
 
-def _find_double_instances(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
+def _find_double_instances(labels: _Instances) -> Iterator[tuple[_Fault, Array]]:
     """Yield the frames in which two instances have nearly the same points."""
     is_double = np.zeros(len(labels.xy), bool)
     for rows in labels.by_frame():
@@ -357,7 +361,7 @@ def _find_double_instances(labels: _Instances) -> Iterator[tuple[Finding, Array]
                 is_double[rows[a]] |= distances[shared].mean() <= MAX_COPY_DISTANCE * sizes[a]
     if is_double.any():
         message = "an animal seems to be labelled twice in {frames}. Remove the duplicate."
-        yield Finding(message), is_double
+        yield _Fault("double_instance", message), is_double
 
 
 def _find_copied_frames(labels: _Instances) -> Iterator[Finding]:
@@ -369,10 +373,11 @@ def _find_copied_frames(labels: _Instances) -> Iterator[Finding]:
             name = store.file(clip), store.original_name(clip, t)
             pictures[checksum, store.window(clip, t)].setdefault(name, row)
     if rows := [row for each in pictures.values() if len(each) > 1 for row in each.values()]:
-        yield Finding(
-            f"the same picture is labelled more than once, as {labels[rows].frames()}. Remove the "
-            "duplicates, or the measured error is too low."
+        message = (
+            "the same picture is labelled more than once, as {frames}. Remove the duplicates, or "
+            "the measured error is too low."
         )
+        yield (Finding("copied_frames", message, "note", frames=labels[rows].frames()))
 
 
 def _check_crops(labels: _Instances, remedy: str) -> Iterator[Finding]:
@@ -380,15 +385,29 @@ def _check_crops(labels: _Instances, remedy: str) -> Iterator[Finding]:
     outside = np.abs((labels.xy + 0.5 - corners) / sides - 0.5).max(axis=-1) > 0.5
     is_lost = (outside == labels.placed).all(axis=1)
     if is_lost.any():
+        message = (
+            "a whole animal lies outside the crop in {frames}, so the labels or the crop are "
+            "wrong. {remedy}"
+        )
         yield Finding(
-            f"a whole animal lies outside the crop in {labels[is_lost].frames()}, so the labels "
-            f"or the crop are wrong. {remedy}"
+            "instance_outside_crop", message, "note", frames=labels[is_lost].frames(), remedy=remedy
         )
     outside, placed = outside[~is_lost], labels.placed[~is_lost]
     for j in np.flatnonzero(2 * outside.sum(axis=0) > placed.sum(axis=0)):
+        name = labels.store.keypoint_names[j]
+        frames = labels[~is_lost][outside[:, j]].frames()
         count, total = outside[:, j].sum(), placed[:, j].sum()
+        message = (
+            "{name} lies outside the crop in {count} of its {total} labels, and cannot be learned "
+            "there: {frames}. {remedy}"
+        )
         yield Finding(
-            f"{labels.store.keypoint_names[j]} lies outside the crop in {count} of its {total} "
-            f"labels, and cannot be learned there: {labels[~is_lost][outside[:, j]].frames()}. "
-            + remedy
+            "keypoint_outside_crop",
+            message,
+            "note",
+            name=name,
+            count=count,
+            total=total,
+            frames=frames,
+            remedy=remedy,
         )

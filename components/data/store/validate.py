@@ -12,6 +12,9 @@ import cv2
 import numpy as np
 
 from components.data.store.database import connect, decode_points
+from registry.findings import (
+    Finding,
+)
 from registry.roles import READERS
 from registry.runtime.progress import progress_bar
 
@@ -43,8 +46,8 @@ class ValidationReport(NamedTuple):
 
     about: dict[str, Any]
     parts: dict[str, SplitCounts]
-    faults: list[str]
-    remarks: list[str]
+    faults: list[Finding]
+    remarks: list[Finding]
     skipped: list[tuple[str, str]]
 
 
@@ -60,9 +63,8 @@ def validate_store(root: str | Path) -> ValidationReport:
     skipped = database.execute("SELECT name, reason FROM skipped").fetchall()
     errors, notes = [], []
     if not about.get("complete"):
-        errors.append(
-            "it is not complete: the preparation was interrupted. Run the same command again."
-        )
+        message = "it is not complete: the preparation was interrupted. Run the same command again."
+        errors.append(Finding("incomplete_set", message, "error"))
     clips = database.execute("SELECT split, first, frames, name FROM clips").fetchall()
     labelled: Counter[str] = Counter()
     outside = points = missing = 0
@@ -83,20 +85,35 @@ def validate_store(root: str | Path) -> ValidationReport:
             progress.update(frames)
     database.close()
     if missing:
-        errors.append(f"{missing} frames that are listed are missing.")
+        message = "{missing} frames that are listed are missing."
+        errors.append(Finding("missing_frames", message, "error", missing=missing))
     if damaged:
-        errors.append(f"damaged images: {len(damaged)}, such as {damaged[0]}.")
+        message = "damaged images: {count}, such as {example}."
+        finding = Finding(
+            "damaged_images", message, "error", count=len(damaged), example=damaged[0]
+        )
+        errors.append(finding)
     if outside:
-        notes.append(f"{outside} of {points} keypoints lie outside what is shown.")
+        message = "{outside} of {points} keypoints lie outside what is shown."
+        notes.append(Finding("keypoints_outside", message, "note", outside=outside, points=points))
     splits = _count_splits(about, clips, labelled)
     for split, counts in splits.items():
         for unit, actual, expected in zip(("clips", "frames"), counts[:2], counts.expected):
             if expected and actual < expected:
-                notes.append(
-                    f"{split or 'the set'} has {actual} of the {expected} {unit} of the release."
+                message = "{split} has {actual} of the {expected} {unit} of the release."
+                finding = Finding(
+                    "partial_release",
+                    message,
+                    "note",
+                    split=split or "the set",
+                    actual=actual,
+                    expected=expected,
+                    unit=unit,
                 )
+                notes.append(finding)
+    message = "{a} and {b} share {count} identities, such as {example}."
     notes += [
-        f"{a} and {b} share {count} identities, such as {example}."
+        Finding("shared_identities", message, "note", a=a, b=b, count=count, example=example)
         for a, b, count, example in about.get("shared", [])
     ]
     return ValidationReport(about, splits, errors, notes, skipped)

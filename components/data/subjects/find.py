@@ -11,6 +11,9 @@ import numpy as np
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import draw_mask, follow_boxes, window_around
 from components.data.subjects.footage import Footage
+from registry.findings import (
+    Finding,
+)
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
 from registry.subjects import Box, Camera, Mask, Prompt, Subjects, SubjectTrack
@@ -56,7 +59,8 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
         hint = f" {POINTING_HINT}" if follows_prompt else ""
         if footage.prompt is not None:
             hint = f" {BOX_HINT}"
-        notes.append(f"warning: the subject is uncertain: {found.doubt}.{hint}")
+        message = "the subject is uncertain: {doubt}.{subject_hint}"
+        notes.append(Finding("uncertain_subject", message, doubt=found.doubt, subject_hint=hint))
     return replace(found, tracks=tracks, notes=notes, finder=found.finder or name)
 
 
@@ -93,11 +97,13 @@ def describe_camera(camera: Camera) -> list[str]:
     """Return notes on a camera that moves, and on cuts."""
     if camera.takes_photographs:
         return []
-    notes = []
+    notes: list[str] = []
     if camera.moves:
-        notes.append("the camera moves, so the recording has no static background.")
+        message = "the camera moves, so the recording has no static background."
+        notes.append(Finding("moving_camera", message, "info"))
     if camera.cuts:
-        notes.append(f"a new shot begins at {format_frames(camera.cuts)}.")
+        message = "a new shot begins at {frames}."
+        notes.append(Finding("cuts", message, "info", frames=format_frames(camera.cuts)))
     return notes
 
 
@@ -109,9 +115,15 @@ def describe_absence(tracks: list[SubjectTrack], num_frames: int, always: bool) 
     share = is_left_out.mean()
     if share <= (0 if always else MIN_REPORTED_ABSENCE):
         return []
+    message = "no subject is visible in {percent:.2g} % of the frames; they are left out: {frames}."
     return [
-        f"no subject is visible in {100 * share:.2g} % of the frames; they are left out: "
-        f"{format_frames(np.flatnonzero(is_left_out))}."
+        Finding(
+            "absent_subject",
+            message,
+            "info",
+            percent=100 * share,
+            frames=format_frames(np.flatnonzero(is_left_out)),
+        )
     ]
 
 

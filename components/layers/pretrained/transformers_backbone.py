@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 from collections.abc import Collection, Mapping, Sequence
 from importlib.metadata import version
 from pathlib import Path
@@ -19,6 +18,10 @@ from components.layers.pretrained.feature_stages import (
 )
 from registry._compat.pickles import fills_old_pickles
 from registry.errors import ConfigError, format_error
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.io.downloads import MissingWeightsError, hub_file
 
 # plain vision transformers, for which the library has no backbone class
@@ -64,11 +67,18 @@ class TransformersBackbone(FeatureStages):
         is_half = normalization is None and config.model_type in HALF_NORMALIZED
         assumed = HALF_NORMALIZATION if is_half else IMAGENET_NORMALIZATION
         if normalization is None and weights is not None:
-            warnings.warn(
-                f"'{name}' has no {PREPROCESSOR_FILE}, so images are normalised with {assumed}. "
-                "If that is wrong, save the model's image processor in that folder.",
-                stacklevel=2,
+            message = (
+                "'{name}' has no {preprocessor_file}, so images are normalised with {assumed}. If "
+                "that is wrong, save the model's image processor in that folder."
             )
+            finding = Finding(
+                "assumed_normalization",
+                message,
+                name=name,
+                preprocessor_file=PREPROCESSOR_FILE,
+                assumed=assumed,
+            )
+            warn(finding, stacklevel=2)
         super().__init__(network, normalization or assumed, layers, size)
         # saved with the weights, because those of release 0.5.0 were trained with ImageNet's
         self.register_buffer("normalization", _as_tensor(assumed) if is_half else None)
@@ -90,11 +100,18 @@ class TransformersBackbone(FeatureStages):
             try:
                 stored = _revert_conversion(self.network, self.convert(stored))
             except ConfigError as error:
-                warnings.warn(
-                    f"transformers {version('transformers')} cannot convert '{prefix}network' "
-                    f"({error}) If it was saved with another version, install that one.",
-                    stacklevel=2,
+                message = (
+                    "transformers {version} cannot convert '{prefix}network' ({error}) If it was "
+                    "saved with another version, install that one."
                 )
+                finding = Finding(
+                    "unconverted_weights",
+                    message,
+                    version=version("transformers"),
+                    prefix=prefix,
+                    error=str(error),
+                )
+                warn(finding, stacklevel=2)
         state |= {f"{prefix}network.{key}": value for key, value in stored.items()}
 
     def convert(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:

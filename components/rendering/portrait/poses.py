@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import NamedTuple
 
 import torch
@@ -16,6 +15,10 @@ from components.rendering.portrait.expression import ExpressionTransfer
 from components.rendering.portrait.face_finding import Face, face_window
 from components.rendering.portrait.face_tracking import FaceTracker, TrackedFace
 from registry.contract import Landmarks
+from registry.findings import (
+    Finding,
+    warn,
+)
 
 REST_FACTOR = 0.7  # on the pose, in each frame whose face is lost
 RETURN_FRAMES = 4  # in which the picture catches up with a face that is back
@@ -120,11 +123,18 @@ class ClipDriver:
     def _report(self, problem: str) -> None:
         self.problems[problem] += 1
         if self.problems[problem] == 1:
-            warnings.warn(
-                f"in frame {self._number} of the clip, and perhaps in later ones, {problem}. "
-                f"{CONSEQUENCES[problem]}. Calm speech into a still camera works best.",
-                stacklevel=2,
+            message = (
+                "in frame {frame} of the clip, and perhaps in later ones, {problem}. {effect}. "
+                "Calm speech into a still camera works best."
             )
+            finding = Finding(
+                "difficult_pose",
+                message,
+                frame=self._number,
+                problem=problem,
+                effect=CONSEQUENCES[problem],
+            )
+            warn(finding, stacklevel=2)
 
 
 def bend(face: Face, xy: Tensor, found_in: Tensor, size: int) -> tuple[Tensor, Tensor, Tensor]:

@@ -39,6 +39,7 @@ def check(train=FRAMES, cfg=None, **sections):
     data = parse_section({"data": {"train": train, **sections}}, "data")
     lines = []
     job = SimpleNamespace(data=data, datasets=LazyDatasets(data), data_descriptions={})
+    job.findings = []
     job.module = SimpleNamespace(pipeline=NearPrior(num_landmarks=5))
     job.progress = SimpleNamespace(say=lines.append)
     match_prior_to_frames(cfg or {}, job.datasets)

@@ -12,7 +12,7 @@ import zoo
 from components.bottlenecks.near_prior import NearPrior
 from components.critics.coordinates import Coordinates
 from components.datasets.poses import Poses
-from components.diagnostics.still_landmarks import describe_stillness, predict_some
+from components.diagnostics.verdict import describe_stillness, predict_some
 from components.losses.feature_reconstruction import find_unusual
 from components.losses.prior_centre import PriorCentre
 from components.rasterizers.limbs import Limbs

@@ -156,7 +156,7 @@ def test_a_schedule_that_does_not_fit_its_run_is_described(schedule, note):
         text = describe_scheduler_end([schedule], 100)
     else:
         text = describe_early_end(schedule, 100)
-    assert note in text
+    assert note in (text or "")
     assert bool(note) == bool(text)
 
 

@@ -526,7 +526,8 @@ def test_an_alias_warns_once_per_use_where_it_is_used(measured):
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always")
             assert find_entry("trial-a") is find_entry("test-a")
-        assert [(w.category, str(w.message)) for w in caught] == [(DeprecationWarning, text)]
+        assert [str(w.message) for w in caught] == [text]
+        assert issubclass(caught[0].category, DeprecationWarning)
         assert caught[0].filename == __file__  # not ours: such warnings are hidden by default
     assert "trial-a" not in names()
     assert index.is_known("trial-a")

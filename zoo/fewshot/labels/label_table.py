@@ -26,6 +26,9 @@ from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 from registry.runtime.progress import write_line
@@ -165,9 +168,9 @@ def open_labelled(
         )
     findings = check_labels(store)
     for finding in findings:
-        if not finding.is_error:
-            write_line(str(finding))
-    if errors := [finding.message for finding in findings if finding.is_error]:
+        if finding.severity != "error":
+            write_line(finding)
+    if errors := [finding for finding in findings if finding.severity == "error"]:
         raise ConfigError(f"'{labels or data}': {' '.join(errors)}")
     if not allows_test(store):
         _check_propagation(data, store)
@@ -180,10 +183,11 @@ def open_labelled(
                 f"no frame has the point {missing}. Place it with keypoint-zoo annotate, or remove "
                 "it from the labels."
             )
-        write_line(
-            f"warning: no frame has the point {missing}, so the model will always give it a low "
-            "score. To learn it, label a frame that shows it."
+        message = (
+            "no frame has the point {missing}, so the model will always give it a low score. To "
+            "learn it, label a frame that shows it."
         )
+        write_line(Finding("unlabelled_keypoints", message, missing=missing))
     return labels, store
 
 

@@ -23,6 +23,9 @@ from components.data.store.reader import FrameStore
 from registry.build import build
 from registry.contract import as_encoding, need
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.runtime.device import select_device
 from registry.runtime.precision import convert_network, select_precision
 from registry.runtime.progress import track_progress, write_line
@@ -184,17 +187,23 @@ def _pixel_patches(image: Array) -> Tensor:
 def _warn_of_lost_points(labels: Labels, found: Array) -> None:
     is_lost = np.isnan(found).all(axis=(0, 2)) & np.isfinite(labels.xy).any(axis=(0, 2))
     if is_lost.any():
-        write_line(
-            f"warning: {', '.join(np.array(labels.names)[is_lost])} could not be followed, and "
-            "will get low scores. Label another frame, or widen the crops if they cut it off."
+        message = (
+            "{names} could not be followed, and will get low scores. Label another frame, or "
+            "widen the crops if they cut it off."
         )
+        finding = Finding(
+            "lost_keypoints", message, names=", ".join(np.array(labels.names)[is_lost])
+        )
+        write_line(finding)
 
 
 def _warn_of_whole_frames(store: FrameStore, labels: Labels) -> None:
-    write_line("note: only the labelled subject is learned; any other counts as background.")
+    message = "only the labelled subject is learned; any other counts as background."
+    write_line(Finding("single_subject", message, "note"))
     extent = np.ma.masked_invalid(normalize(store, labels)).ptp(axis=1).max()
     if 0 < extent < MIN_POSE_EXTENT:
-        write_line(
-            "warning: the subject is too small in these whole frames for its labels to be followed "
-            "well. Prepare the recording with its automatic crop, or label more frames."
+        message = (
+            "the subject is too small in these whole frames for its labels to be followed well. "
+            "Prepare the recording with its automatic crop, or label more frames."
         )
+        write_line(Finding("small_subject", message))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gc
 import math
-import warnings
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -13,6 +12,10 @@ from typing import Any
 from components.data.store.reader import FrameStore
 from registry import plugins
 from registry.config.loader import load_config
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.runtime.progress import log_to, write_line
 from zoo.fewshot.labels.label_table import single_poses
 from zoo.fewshot.planning.plan import Run, Runs
@@ -45,16 +48,18 @@ def train_stage(assembler: Assembler, stage: int, log: Path) -> None:
         run_in_processes(work, jobs)
 
 
-def warn_if_fixed(plan: Runs) -> None:
+def warn_if_fixed(folder: Path, wanted: int) -> None:
     """Warn if the first stage should be longer or shorter than it was when the second began."""
-    folder, wanted = plan.final.folder(0), plan.schedule.stages[0].iterations
     trained = load_config(folder / "config.json")["train"]["iterations"]
     if trained != wanted:
-        warnings.warn(
-            f"'{folder}' stays at its {trained} iterations, since the second stage has begun. For "
-            f"a fit of {wanted} iterations, give another --out.",
-            stacklevel=2,
+        message = (
+            "'{folder}' stays at its {trained} iterations, since the second stage has begun. For "
+            "a fit of {wanted} iterations, give another --out."
         )
+        finding = Finding(
+            "first_stage_fixed", message, folder=folder, trained=trained, wanted=wanted
+        )
+        warn(finding, stacklevel=2)
 
 
 def _train_jobs(

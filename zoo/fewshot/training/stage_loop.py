@@ -50,7 +50,7 @@ def train_stages(
     for index in count():
         if index + 1 < len(schedule.stages) and has_pseudo_labels(plan, index):
             if index == 0:
-                warn_if_fixed(plan)
+                warn_if_fixed(plan.final.folder(0), plan.schedule.stages[0].iterations)
             continue
         is_fresh = not any(run.folder(index).exists() for run in plan.runs)
         status.show(f"stage {index + 1}", budget.seconds_left())

@@ -6,7 +6,6 @@ Format: docs.cvat.ai/docs/other/xml_format.
 from __future__ import annotations
 
 import re
-import warnings
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
@@ -31,6 +30,10 @@ from components.data.formats.limits import (
     check_xml_depth,
 )
 from components.data.formats.text import local_name, read_text
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.type_aliases import PathLike
 
 FrameHeader = tuple[str, tuple[int, int]]  # name, and width and height
@@ -89,7 +92,8 @@ def _is_task_of_images(root: Element) -> bool:
 def _shapes_by_frame(path: PathLike, root: Element) -> dict[FrameHeader, list[Shape]]:
     kind = "points" if root.find("*/skeleton") is None else "skeleton"
     if kind == "skeleton" and (loose := len(root.findall("*/points"))):
-        warnings.warn(f"'{path}': {loose} points outside any skeleton are left out.", stacklevel=3)
+        message = "'{path}': {loose} points outside any skeleton are left out."
+        warn(Finding("loose_points", message, path=path, loose=loose), stacklevel=3)
     frames: dict[FrameHeader, list[Shape]] = defaultdict(list)
     has_subsets = len({image.get("subset") for image in root.iterfind("image")}) > 1
     for image in root.iterfind("image"):
@@ -115,11 +119,12 @@ def _shapes_by_frame(path: PathLike, root: Element) -> dict[FrameHeader, list[Sh
             else:
                 interpolated += bool(shown)
     if interpolated:
-        warnings.warn(
-            f"'{path}': {interpolated} shapes that CVAT interpolated are left out. Make those that "
-            "you have checked keyframes.",
-            stacklevel=3,
+        message = (
+            "'{path}': {interpolated} shapes that CVAT interpolated are left out. Make those that "
+            "you have checked keyframes."
         )
+        finding = Finding("interpolated_shapes", message, path=path, interpolated=interpolated)
+        warn(finding, stacklevel=3)
     return frames
 
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-import warnings
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
@@ -22,6 +21,10 @@ from components.data.formats.labels import (
 from components.data.formats.limits import MAX_POINTS, check_json_depth, check_limit
 from components.data.formats.text import local_name, read_text
 from components.data.media.files import IMAGE_SUFFIXES
+from registry.findings import (
+    Finding,
+    warn,
+)
 from registry.type_aliases import PathLike
 
 Json = dict[str, Any]
@@ -67,11 +70,14 @@ def read_label_studio(path: PathLike) -> Labels:
     except ValueError as error:
         raise ValueError(f"'{path}': {error}") from error
     if repeated := [image for image, versions in by_image.items() if len(versions) > 1]:
-        warnings.warn(
-            f"'{path}': {len(repeated)} images have several annotations, such as '{repeated[0]}'. "
-            "The ground truth, or else the latest, is used.",
-            stacklevel=2,
+        message = (
+            "'{path}': {count} images have several annotations, such as '{example}'. The ground "
+            "truth, or else the latest, is used."
         )
+        finding = Finding(
+            "repeated_annotations", message, path=path, count=len(repeated), example=repeated[0]
+        )
+        warn(finding, stacklevel=2)
     return replace(from_named_points(path, rows), format="label_studio")
 
 

@@ -71,9 +71,9 @@ def test_right_labels_pass(name, sets, tmp_path):
 def test_a_wrong_scale_or_orientation_is_named(points, cause, sets, tmp_path):
     for name in ("whole", "cropped"):
         [finding] = findings(sets / name, write_table(tmp_path / "a.csv", points))
-        assert finding.is_error, finding
-        assert cause in finding.message
-        assert "'frames/0.png'" in finding.message
+        assert finding.severity == "error", finding
+        assert cause in finding
+        assert "'frames/0.png'" in finding
 
 
 def test_crops_around_wrong_labels_are_compared_with_their_images(sets, tmp_path):
@@ -81,7 +81,7 @@ def test_crops_around_wrong_labels_are_compared_with_their_images(sets, tmp_path
     reader = COCO(raw=file, images=str(sets / "frames"))
     prepare(reader, tmp_path / "set", origin={"reader": "coco"}, image_size=32)
     [finding] = check_labels(FrameStore(tmp_path / "set"))
-    assert "counts upwards" in finding.message
+    assert "counts upwards" in finding
 
 
 @for_each(("points", "size"), [(POINTS / SIZE, SIZE), ((POINTS + 0.5) * 2 - 0.5, 2 * SIZE)])
@@ -89,7 +89,7 @@ def test_a_stated_size_corrects_the_scale(points, size, sets, tmp_path):
     file = write_table(tmp_path / "a.csv", points, size=size)
     store = FrameStore(sets / "cropped", annotations=file)
     np.testing.assert_allclose(pixels(store, 3)[0], POINTS[3], atol=1e-3)
-    assert [finding.is_error for finding in check_labels(store)] == [False]
+    assert [finding.severity for finding in check_labels(store)] == ["note"]
     reader = Video(raw=str(sets / "frames"), annotations=file)
     np.testing.assert_allclose(reader.labels.xy, POINTS, atol=1e-3)
     assert "'0.png'" in reader.notes[0]
@@ -125,7 +125,7 @@ def test_usual_stand_ins_count_as_hidden(value, sets, tmp_path):
     store = FrameStore(sets / "whole", annotations=write_table(tmp_path / "a.csv", points))
     assert np.isnan(pixels(store, 2)[0, :, 0]).tolist() == [False, True, False, False]
     [finding] = check_labels(store)
-    assert finding.message.endswith(f"at {value}, {value} count as hidden: '2.png', '5.png'.")
+    assert finding.endswith(f"at {value}, {value} count as hidden: '2.png', '5.png'.")
 
 
 @for_each("place", [(1, 1), (319, 239), (9999, 9999)])
@@ -133,9 +133,9 @@ def test_another_stand_in_is_named(place, sets, tmp_path):
     points = POINTS.copy()
     points[[2, 5], 1] = place
     finding = findings(sets / "whole", write_table(tmp_path / "a.csv", points))[-1]
-    assert not finding.is_error
+    assert finding.severity == "note"
     expected = f"{place[0]}, {place[1]} is the place of left_ear in 'frames/2.png', 'frames/5.png'."
-    assert finding.message.startswith(expected)
+    assert finding.startswith(expected)
 
 
 def test_a_stand_in_is_named_although_other_points_are_empty(sets, tmp_path):
@@ -143,7 +143,7 @@ def test_a_stand_in_is_named_although_other_points_are_empty(sets, tmp_path):
     points[[2, 5], 1] = 319, 239
     points[[0, 2, 4, 6], 2], points[[1, 3], 1] = np.nan, np.nan
     finding = findings(sets / "whole", write_table(tmp_path / "a.csv", points))[-1]
-    assert finding.message.startswith("319, 239 is the place of left_ear")
+    assert finding.startswith("319, 239 is the place of left_ear")
 
 
 def test_a_point_of_the_apparatus_is_named_only_if_no_crop_holds_it(sets, tmp_path):
@@ -152,7 +152,7 @@ def test_a_point_of_the_apparatus_is_named_only_if_no_crop_holds_it(sets, tmp_pa
     file = write_table(tmp_path / "a.csv", np.hstack((POINTS, spout)), (*NAMES, "spout"))
     assert findings(sets / "whole", file) == []
     [finding] = findings(sets / "cropped", file)
-    assert finding.message.startswith("spout lies outside the crop in 8 of its 8 labels")
+    assert finding.startswith("spout lies outside the crop in 8 of its 8 labels")
 
 
 def test_duplicates(sets, tmp_path):
@@ -164,8 +164,8 @@ def test_duplicates(sets, tmp_path):
     prepare(reader, tmp_path / "set", origin={"reader": "coco"}, image_size=32)
     assert len(read_prepared(tmp_path / "set").files) == 10
     twice, copied = check_labels(FrameStore(tmp_path / "set"))
-    assert "labelled twice in 'train/0/000004_4'." in twice.message
-    assert "as 'train/0/000006_6', 'train/0/000010_8'." in copied.message
+    assert "labelled twice in 'train/0/000004_4'." in twice
+    assert "as 'train/0/000006_6', 'train/0/000010_8'." in copied
 
 
 @pytest.mark.slow

@@ -153,7 +153,7 @@ def test_without_the_weights_motion_serves_with_a_warning(tmp_path):
     finder = Auto(moving=Features(weights=str(tmp_path / "absent.safetensors")))
     found = find(shot()[0], finder)
     assert found.finder == "detectors/motion"
-    assert any("warning: detectors/features would find" in note for note in found.notes)
+    assert any("warning: detectors/features would find" in note.line for note in found.notes)
     with pytest.raises(ConfigError, match="no weights"):
         find(shot(4)[0], finder, subject="80,48")
 

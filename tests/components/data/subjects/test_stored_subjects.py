@@ -13,7 +13,8 @@ import zoo
 from components.data.store.contact_sheets import OUTLINE_COLOUR
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
-from components.diagnostics.verdict import compare_with_mask, count_distinct
+from components.diagnostics.landmarks import measure_landmarks
+from components.diagnostics.verdict import compare_with_mask
 from components.encoders.feature_head import FeatureHead
 from components.ops.stats.patch_features import mask_classifier
 from components.training.fit_encoder import fit_to_images
@@ -231,7 +232,8 @@ def test_the_verdict_counts_landmarks_on_a_mask_and_the_area_near_them():
     assert on_subject == 0.5
     assert covered == pytest.approx(np.pi * 10**2 / 40**2, abs=0.01)
     points = np.random.default_rng(0).uniform(-1, 1, (9, 3, 2))
-    assert count_distinct(np.concatenate((points, points[:, :2] + 0.001), axis=1)) == 3
+    health = measure_landmarks(np.concatenate((points, points[:, :2] + 0.001), axis=1))
+    assert health.duplicate.tolist() == [False, False, False, True, True]
 
 
 def test_the_command_names_its_finder_and_the_option_that_differs(clip, finder, capsys):
