@@ -8,11 +8,16 @@ from typing import Any
 import numpy as np
 import torch
 
+from components.data.motion.cuts import are_photographs, sample_cuts
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced, sample_fixed
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.evaluation.evaluator import build_baselines
+from registry.evaluation.results_table import store_notes
+from registry.findings import (
+    Finding,
+)
 from registry.io.start_weights import Weights
 
 METRICS = {
@@ -22,10 +27,6 @@ METRICS = {
 MAX_FRAMES = 300
 # Jitter needs consecutive frames, and the background estimate frames from the whole clip.
 GROUP_SIZE = 3
-NUM_COMPARED_PAIRS = 16
-# Consecutive photographs differ about as much as distant ones, and by more than a camera's noise.
-MIN_RELATIVE_CHANGE = 0.8
-MIN_CHANGE = 20  # grey levels of 255
 
 
 def score_without_labels(
@@ -97,10 +98,12 @@ def score_without_labels(
         except ValueError:  # no clips, or no pairs
             continue
         if name == "jitter" and _shows_photographs(dataset):
-            row["warnings"] = [
+            message = (
                 "consecutive images look unrelated, so disregard jitter: on photographs, it "
                 "rewards landmarks that ignore the image"
-            ]
+            )
+            row["warnings"] = [Finding("jitter_on_photographs", message, "note")]
+        row |= store_notes(row.get("warnings", ()))
         data = {"type": dataset_cfg["type"], "split": f"data.{split}"}
         row |= {"higher_is_better": False, "of": {"metric": METRICS[name], "data": data}}
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": "last"})
@@ -125,12 +128,10 @@ def _choose_split(datasets: LazyDatasets) -> str | None:
 
 def _shows_photographs(dataset: Any) -> bool:
     """Return whether consecutive items are unrelated images, rather than frames of a video."""
-    indices = evenly_spaced(len(dataset) - 1, NUM_COMPARED_PAIRS)
-    images = np.array([sample_fixed(dataset, i)["target"] for i in indices], np.float32)
-    following = np.array([sample_fixed(dataset, i + 1)["target"] for i in indices], np.float32)
-    distant = np.roll(images, len(images) // 2, axis=0)
-    change = np.abs(images - following).mean()
-    return bool(change > max(MIN_CHANGE, MIN_RELATIVE_CHANGE * np.abs(images - distant).mean()))
+    counts = sample_cuts(
+        lambda i: np.asarray(sample_fixed(dataset, i)["target"]), range(len(dataset))
+    )
+    return are_photographs(*counts)
 
 
 class _FrameGroups:
@@ -139,7 +140,7 @@ class _FrameGroups:
     def __init__(self, dataset: Any) -> None:
         groups = evenly_spaced(max(len(dataset) // GROUP_SIZE, 1), MAX_FRAMES // GROUP_SIZE)
         indices = [GROUP_SIZE * group + i for group in groups for i in range(GROUP_SIZE)]
-        self.dataset = dataset
+        self.frame_dataset = dataset
         self.indices = [i for i in indices if i < len(dataset)]
 
     def __len__(self) -> int:
@@ -147,4 +148,4 @@ class _FrameGroups:
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return an item."""
-        return dict(self.dataset.sample(self.indices[index], rng))
+        return dict(self.frame_dataset.sample(self.indices[index], rng))

@@ -18,6 +18,10 @@ from registry.build import build, resolve
 from registry.composition.inferences import get_inferences
 from registry.config.loader import load_config
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+    format_line,
+)
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
 from registry.training.job import Job
@@ -105,7 +109,8 @@ def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
         unscored = {key: value for key, value in cfg.items() if key != "evaluate"}
         with suppress(ConfigError):  # the run itself explains a fault that lies elsewhere
             dry_run(config_to_start(unscored))
-            write_line(f"warning: generated figures cannot be scored by this config: {error}")
+            message = "generated figures cannot be scored by this config: {error}"
+            write_line(Finding("rehearsal_unscored", message, error=str(error)))
             return unscored
     return cfg
 
@@ -126,7 +131,8 @@ def conclude_rehearsal(job: Job, cfg: Mapping[str, Any], iterations: int) -> lis
         package_run(job.work_dir, folder, name="rehearsal", license=UNKNOWN_LICENSE, overwrite=True)
         check_publishable(open_package(folder))
     except (ZooError, ConfigError) as error:
-        lines.append(f"warning: this model could not be published: {error}")
+        message = "this model could not be published: {error}"
+        lines.append(format_line(Finding("unpublishable", message, error=str(error))))
     else:
         lines.append(f"rehearsal: {folder} loads and could be published; nothing was sent")
     return lines + describe_speed(job.progress.records, iterations)
@@ -152,7 +158,8 @@ def _rehearsed_metrics(cfg: Mapping[str, Any]) -> dict[str, Any]:
         try:
             build(node, f"evaluate.metrics.{name}", "metrics")
         except ConfigError as error:
-            write_line(f"warning: {name} is not rehearsed, and would stop the real run: {error}")
+            message = "{name} is not rehearsed, and would stop the real run: {error}"
+            write_line(Finding("not_rehearsed", message, name=name, error=str(error)))
         else:
             metrics[name] = {key: value for key, value in node.items() if key != "activities"}
     return metrics

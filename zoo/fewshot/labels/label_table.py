@@ -8,6 +8,7 @@ import io
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -21,15 +22,19 @@ from components.data.formats.labels import Labels, make_labels
 from components.data.formats.text import local_name
 from components.data.media.files import VIDEO_SUFFIXES, is_video
 from components.data.media.resize import fit_affine, to_normalized
-from components.data.motion.cuts import CutDetector
+from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
+from registry.findings import (
+    Finding,
+)
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 
+NUM_NEAR_FRAMES = 5  # around a label, which tell a recording from photographs
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
 MIN_LABELLED_FRAMES = 4  # for a test; a frame counts once for each of its instances
@@ -163,9 +168,9 @@ def open_labelled(
         )
     findings = check_labels(store)
     for finding in findings:
-        if not finding.is_error:
-            write_line(str(finding))
-    if errors := [finding.message for finding in findings if finding.is_error]:
+        if finding.severity != "error":
+            write_line(finding)
+    if errors := [finding for finding in findings if finding.severity == "error"]:
         raise ConfigError(f"'{labels or data}': {' '.join(errors)}")
     if not allows_test(store):
         _check_propagation(data, store)
@@ -178,10 +183,11 @@ def open_labelled(
                 f"no frame has the point {missing}. Place it with keypoint-zoo annotate, or remove "
                 "it from the labels."
             )
-        write_line(
-            f"warning: no frame has the point {missing}, so the model will always give it a low "
-            "score. To learn it, label a frame that shows it."
+        message = (
+            "no frame has the point {missing}, so the model will always give it a low score. To "
+            "learn it, label a frame that shows it."
         )
+        write_line(Finding("unlabelled_keypoints", message, missing=missing))
     return labels, store
 
 
@@ -198,10 +204,9 @@ def is_in_sequence(store: FrameStore, frame: FrameId) -> bool:
         return False
     if store.finding(clip) or is_video(Path(store.file(clip))):
         return True
-    cuts = CutDetector()
-    for near in range(store.lengths[clip])[max(t - 2, 0) : t + 3]:
-        cuts.update(store.image(clip, near))
-    return len(cuts.frames) <= 1
+    start = min(max(t - NUM_NEAR_FRAMES // 2, 0), store.lengths[clip] - NUM_NEAR_FRAMES)
+    near = range(max(start, 0), start + NUM_NEAR_FRAMES)
+    return not are_photographs(*sample_cuts(partial(store.image, clip), near))
 
 
 def _check_propagation(data: str | Path, store: FrameStore) -> None:
