@@ -9,10 +9,10 @@ from typing import Any, ClassVar
 import torch
 from torch import Tensor, nn
 
-from components._compat.rendering import drawing_method
 from components.layers.condition import find_condition
 from components.ops.backend.tracing import is_exporting
 from components.rendering.animation import RenderingMixin, as_renders
+from components.rendering.methods import drawing_method
 from components.rendering.select_limbs import select_limbs
 from components.training.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.training.gan_single_backward import critic_scores, frozen_call

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from registry._compat import import_paths as _import_paths  # noqa: F401  before any renamed module
 from registry.build import build
 from registry.config import load_config
 from registry.errors import ConfigError, explain_system_libraries

@@ -11,7 +11,6 @@ from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin
 
 from registry._compat.configs import component_name, translate_component
-from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, InterfaceError, did_you_mean, format_error
 from registry.roles import ROLES, Role
@@ -387,5 +386,3 @@ def _build_registered(
 
 for _role in ROLES.values():
     _role.build_func = _build_registered
-
-keep_old_names(__name__)

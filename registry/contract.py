@@ -20,9 +20,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from registry._compat.import_paths import keep_old_names
-from registry._compat.pickles import opens_old_pickles
 from registry._compat.signatures import accepts_old_names
+from registry.pickles import opens_old_pickles
 
 T = TypeVar("T")
 FROM_DATASET = "the dataset (data.train, data.test)"
@@ -689,6 +688,3 @@ def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:
         }
         return type(container)(**values)
     return container
-
-
-keep_old_names(__name__)

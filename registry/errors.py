@@ -7,8 +7,6 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from registry._compat.import_paths import keep_old_names
-
 
 class ConfigError(ValueError):
     """A config, a name or an argument is wrong; the text says what, where and what to do."""
@@ -150,6 +148,3 @@ def format_error(error: BaseException) -> str:
         if isinstance(error, ConfigError) and text
         else f"{class_name}: {text}".removesuffix(": ")
     )
-
-
-keep_old_names(__name__)

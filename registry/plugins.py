@@ -22,7 +22,6 @@ from importlib.metadata import EntryPoint, entry_points
 from importlib.util import find_spec
 from pathlib import Path
 
-from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding, warn
@@ -199,6 +198,3 @@ def plugin_context(prefix: str, advice: str = "") -> Iterator[None]:
     except BaseException as error:
         suffix = f". {advice}" if advice else ""
         raise ConfigError(f"{prefix}: {format_error(error)}{suffix}") from error
-
-
-keep_old_names(__name__)

@@ -19,7 +19,6 @@ from mmengine.registry import Registry
 
 from registry import plugins
 from registry._compat.built_in_bases import is_built_in
-from registry._compat.import_paths import keep_old_names
 from registry._compat.registered_classes import adapt_component
 from registry._compat.tables import COMPONENTS, LATER_COMPONENTS, LATER_DEFAULTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
@@ -202,5 +201,3 @@ ROLES: dict[str, Role] = {
         *(DATASETS, READERS, TRANSFORMS, WARPS, METRICS, HOOKS),
     )
 }
-
-keep_old_names(__name__)

@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass, fields
 from numbers import Real
 from typing import Any
 
-from registry._compat.pickles import opens_old_pickles
 from registry.errors import did_you_mean
+from registry.pickles import opens_old_pickles
 
 THRESHOLDS_KEY = "predict_thresholds"  # the argument of a pipeline that takes them
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from zoo._compat.import_paths import keep_old_names
-
 MAX_MESSAGE_CHARS = 2000
 # exit codes of the command line
 OK, FAILED, USAGE, NOT_FOUND, NETWORK, ACCESS, INCOMPATIBLE, PARTIAL = range(8)
@@ -121,6 +119,3 @@ class PublishConflictError(ZooError):
 
 class PublishRefusedError(ZooError, ValueError, code=USAGE):
     """The package cannot be published: licence, names, numbers or leftovers."""
-
-
-keep_old_names(__name__)

@@ -7,7 +7,6 @@ from torch import Tensor, nn
 from components.ops.confidence import MIN_SCORE
 from components.ops.gaussians import spatial_softmax
 from components.ops.local_mean import find_peak, mean_around_peak
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
 from registry.roles import BOTTLENECKS
@@ -41,6 +40,3 @@ class Peak(nn.Module):
         prob = spatial_softmax(maps, 1.0)
         xy, mass = mean_around_peak(prob, find_peak(prob.detach()), self.radius)
         return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
-
-
-keep_old_names(__name__)

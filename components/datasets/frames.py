@@ -16,10 +16,7 @@ from components.data.sources.file_frames import FileFrames
 from components.data.store.masked_backgrounds import MaskedBackgrounds
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
-from registry.findings import (
-    warn,
-    with_origin,
-)
+from registry.findings import warn, with_origin
 from registry.framing import Framing
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS

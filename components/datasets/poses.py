@@ -24,11 +24,7 @@ from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.datasets.frames import Frames
 from components.ops.flip_order import flip_order
-from registry.findings import (
-    Finding,
-    warn,
-    with_origin,
-)
+from registry.findings import Finding, warn, with_origin
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array

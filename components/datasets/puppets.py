@@ -35,7 +35,6 @@ from components.data.puppet_rendering import (
     with_mirrored_bones,
 )
 from components.ops.pixel_coordinates import from_pixel, to_pixel
-from registry._compat.import_paths import keep_old_names
 from registry.image_size import ImageSize, as_pair
 from registry.roles import DATASETS
 
@@ -411,6 +410,3 @@ def _random_trajectories(
     amplitude = rng.uniform(0.5, 1.0, (2, len(low))) * [[0.75], [0.25]] * swing
     angle = 2 * np.pi * (np.arange(frames)[:, None, None] * frequency + phase)
     return rng.uniform(low, high) + (amplitude * np.sin(angle)).sum(axis=1)
-
-
-keep_old_names(__name__)

@@ -15,9 +15,7 @@ from components.data.subjects.footage import Footage
 from components.detectors.features import Features
 from components.detectors.motion import NOTHING_MOVES, Motion
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
 from registry.subjects import Subjects

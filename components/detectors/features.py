@@ -13,9 +13,7 @@ from components.data.motion.windows import mask_box
 from components.data.subjects.find import POINTING_HINT, describe_absence
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import read_keyframes
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Mask, Subjects, SubjectTrack
 from registry.type_aliases import Array

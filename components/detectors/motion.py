@@ -14,11 +14,7 @@ import numpy as np
 
 from components.data.media.grayscale import squeeze_gray
 from components.data.motion.background import inpaint_foreground
-from components.data.motion.blobs import (
-    Blob,
-    group_blobs,
-    mask_blobs,
-)
+from components.data.motion.blobs import Blob, group_blobs, mask_blobs
 from components.data.motion.camera import MAX_STATIC_SHIFT, camera_compensated_blobs, camera_motion
 from components.data.motion.crop_boxes import track_boxes
 from components.data.motion.crop_notes import (
@@ -46,9 +42,7 @@ from components.data.motion.subject_tracks import (
 from components.data.motion.windows import boxes_around
 from components.data.subjects.find import describe_absence
 from components.data.subjects.footage import Footage
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Box, Mask, Subjects, SubjectTrack
 from registry.type_aliases import Array

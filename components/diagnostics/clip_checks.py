@@ -23,9 +23,7 @@ from components.diagnostics.data_summary import (
 )
 from components.training.fit_encoder import is_frames
 from registry.data.loader import evenly_spaced
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.image_size import as_pair
 

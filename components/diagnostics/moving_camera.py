@@ -13,9 +13,7 @@ from components.data.motion.foreground import downscale
 from components.data.store.training_masks import has_training_masks
 from components.training.fit_encoder import is_frames
 from registry.data.loader import LazyDatasets, collate, evenly_spaced, to_batch, training_items
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.type_aliases import Array
 

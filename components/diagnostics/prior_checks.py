@@ -17,9 +17,7 @@ from components.diagnostics.data_summary import READ_ERRORS
 from components.ops.pixel_coordinates import from_pixel
 from components.training.fit_encoder import is_frames
 from registry.data.loader import LazyDatasets, evenly_spaced
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.roles import BOTTLENECKS, DATASETS
 from registry.type_aliases import Array

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 
 # A decay that ends before this share of a run was probably written for a shorter one.
 MIN_DECAY_SHARE = 0.9

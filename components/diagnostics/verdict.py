@@ -22,9 +22,7 @@ from registry.data.loader import (
     to_batch,
     training_subset,
 )
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.type_aliases import Array
 from registry.wording import format_count

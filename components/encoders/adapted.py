@@ -10,8 +10,8 @@ from torch import Tensor, nn
 from torch.func import functional_call
 
 from components.layers.conv import Conv2d
-from registry._compat.pickles import fills_old_pickles
 from registry.contract import Encoding, need
+from registry.pickles import fills_old_pickles
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 

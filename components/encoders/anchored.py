@@ -11,7 +11,6 @@ from torch import Tensor, nn
 from components.layers.warmup import Warmup
 from components.ops.grid import plane
 from components.ops.image.isotropic import aspect_ratio, to_isotropic
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Encoding, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
@@ -80,6 +79,3 @@ def spiral_anchors(count: int, radius: float) -> Tensor:
     angle = index * math.pi * (3 - math.sqrt(5))
     distance = radius * (index / count).sqrt()
     return torch.stack((distance * angle.cos(), distance * angle.sin()), dim=-1)
-
-
-keep_old_names(__name__)

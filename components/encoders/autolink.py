@@ -10,7 +10,6 @@ from torch import Tensor, nn
 
 from components.layers.blocks import init_convolutions, upsample2
 from components.layers.conv import Conv2d
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Encoding
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
@@ -86,6 +85,3 @@ def _downsample_layers(inputs: int, outputs: int) -> list[nn.Module]:
 def _upsample_block(inputs: int, outputs: int) -> nn.Sequential:
     conv = Conv2d(inputs, outputs, 3, padding=1)
     return nn.Sequential(upsample2(), conv, nn.BatchNorm2d(outputs), nn.LeakyReLU(NEGATIVE_SLOPE))
-
-
-keep_old_names(__name__)

@@ -24,10 +24,10 @@ from components.ops.stats.patch_features import (
     principal_components,
 )
 from components.ops.warp import warp
-from registry._compat.pickles import fills_old_pickles
 from registry.contract import Encoding, as_encoding, need
 from registry.data.deferred_images import identify_rows
 from registry.data.feature_cache import FrozenLayer, active_feature_cache
+from registry.pickles import fills_old_pickles
 from registry.ports import Port, Ports
 from registry.protocols import Encoder
 from registry.roles import ENCODERS

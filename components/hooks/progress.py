@@ -14,10 +14,7 @@ from mmengine.hooks import Hook
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
-from registry._compat.import_paths import keep_old_names
-from registry.findings import (
-    format_line,
-)
+from registry.findings import format_line
 from registry.io.atomic import WriteError, atomic_write, translate_disk_errors
 from registry.roles import HOOKS
 from registry.runtime import progress
@@ -206,6 +203,3 @@ def format_losses(means: dict[str, float]) -> str:
             suffix = "" if undivided is None else f" (undivided {undivided:.4g})"
             parts.append(f"{loss_name} {value:.4g}{suffix}")
     return "  ".join(parts)
-
-
-keep_old_names(__name__)

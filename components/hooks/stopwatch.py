@@ -7,7 +7,6 @@ from typing import Any
 
 from mmengine.hooks import Hook
 
-from registry._compat.import_paths import keep_old_names
 from registry.roles import HOOKS
 from registry.runtime.device import select_device, synchronize
 
@@ -60,6 +59,3 @@ class Stopwatch(Hook):  # type: ignore[misc]
         data_times, step_times = self.data_times[WARMUP_ITERS:], self.step_times[WARMUP_ITERS:]
         if len(step_times) > 1 and sum(data_times) + sum(step_times) >= self.seconds:
             raise TimingFinished(min(data_times) + sum(step_times) / len(step_times))
-
-
-keep_old_names(__name__)

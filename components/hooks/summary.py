@@ -21,14 +21,10 @@ from components.rendering.animation import as_renders
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
-from registry._compat.import_paths import keep_old_names
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.evaluation.results_table import format_results, summarize_results
-from registry.findings import (
-    as_finding,
-    format_line,
-)
+from registry.findings import as_finding, format_line
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
@@ -300,6 +296,3 @@ def suggest_commands(job: Any) -> list[str]:
         lines.append(f"  {program} animate {work_dir} IMAGE {video} --out animation.mp4")
     lines.append(f"  {program} publish {work_dir} --license YOUR_LICENSE --dry-run")
     return lines
-
-
-keep_old_names(__name__)

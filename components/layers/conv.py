@@ -16,7 +16,6 @@ from torch.nn import functional as F
 
 from components.ops.backend.tracing import is_traced
 from components.ops.backend.winograd import winograd
-from registry._compat.import_paths import keep_old_names
 
 MIN_WORK = 2**23  # batch pixels x inputs x outputs; below, overhead dominates
 MAX_IM2COL_PIXELS = 64  # per batch; up to here, torch mostly spends its time repacking kernels
@@ -128,6 +127,3 @@ def _can_use_shortcut(x: Tensor, weight: Tensor, min_work: int) -> bool:
     full_precision = x.dtype in (torch.float32, torch.float64) and not autocast
     valid_input = x.ndim == 4 and x.shape[1] == weight.shape[1] and x.dtype == weight.dtype
     return full_precision and valid_input and x.numel() * len(weight) >= min_work
-
-
-keep_old_names(__name__)

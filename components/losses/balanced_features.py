@@ -10,7 +10,6 @@ from torch.nn import functional as F
 
 from components.losses.perceptual import Perceptual, mean_error
 from components.ops.grid import at_least_float32
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -100,6 +99,3 @@ def balance_error(error: Tensor, scale: Tensor | float) -> Tensor:
     Source: bkind sec 3
     """
     return error / (0.99 * scale + 0.01 * error)
-
-
-keep_old_names(__name__)

@@ -8,7 +8,6 @@ from torch.nn import functional as F
 
 from components.ops.gaussians import moments
 from components.ops.grid import at_least_float32
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -81,6 +80,3 @@ def pixel_areas(positions: Tensor) -> Tensor:
     x_u, y_u = (smoothed_y[..., 2:] - smoothed_y[..., :-2]).split(1, dim=1)  # from column to column
     x_v, y_v = (smoothed_x[..., 2:, :] - smoothed_x[..., :-2, :]).split(1, dim=1)  # from row to row
     return F.pad((x_u * y_v - x_v * y_u).abs(), (1, 1, 1, 1), mode="replicate")
-
-
-keep_old_names(__name__)

@@ -13,9 +13,7 @@ from components.baselines import KeypointBaselines
 from components.ops.image.isotropic import aspect_ratio, axis_scales
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.type_aliases import Array
 
 Normaliser = Literal["image", "eyes", "pixels"]

@@ -28,9 +28,7 @@ from components.metrics._base import StillBaseline, get_landmarks, item_names, t
 from components.ops.stats.aggregate import clip_name, summarize
 from components.training.fit_encoder import is_frames
 from registry.contract import Batch, Outputs, need
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.roles import METRICS
 from registry.type_aliases import Array

@@ -33,9 +33,7 @@ from components.ops.stats.ridge import (
 )
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.roles import METRICS
 from registry.type_aliases import Array
 

@@ -9,7 +9,6 @@ from torch import Tensor, nn
 from components.layers.networks.vector_autoencoder import FromVector, ToVector
 from components.ops.grid import at_least_float32, plane
 from components.ops.warp import warp
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
@@ -65,6 +64,3 @@ def shifts_to_grid(shifts: Tensor) -> Tensor:
     shifts = at_least_float32(shifts).tanh().movedim(1, -1)
     height, width = shifts.shape[1:3]
     return plane(height, width, like=shifts) + shifts
-
-
-keep_old_names(__name__)

@@ -6,7 +6,6 @@ import torch
 from torch import Tensor
 
 from components.ops.grid import at_least_float32
-from registry._compat.import_paths import keep_old_names
 
 COVARIANCE_EPS = 1e-3  # added in every direction: one pixel squared, in a 64-pixel image
 ISOTROPY_EPS = 0.01  # Gaussians that are less elongated than this yield almost no rotation
@@ -123,6 +122,3 @@ def local_similarity(xy: Tensor, other: Tensor, radius: float) -> Tensor:
 def _elongation(cov: Tensor) -> tuple[Tensor, Tensor]:
     a, b, d = cov[..., 0, 0], cov[..., 0, 1], cov[..., 1, 1]
     return (a - d) / (a + d), 2 * b / (a + d)
-
-
-keep_old_names(__name__)

@@ -16,10 +16,7 @@ from components.ops.backend.tracing import is_traced
 from components.ops.backend.transfer import constant, indices
 from components.ops.grid import Grid, at_least_float32, axis
 from components.ops.image.isotropic import axis_scales, to_isotropic
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 
 _MIN_SQ_LENGTH = 1e-6  # squared length below which a segment is a point
 

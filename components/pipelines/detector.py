@@ -8,9 +8,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components._compat.on_backbone import on_backbone
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.wiring.connections import connect_detector
+from components.wiring.on_backbone import on_backbone
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import evenly_spaced
 from registry.protocols import Bottleneck, Encoder

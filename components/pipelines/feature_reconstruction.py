@@ -7,7 +7,6 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from components._compat.on_backbone import on_backbone
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.ops.image.rescale import resize
 from components.rendering.select_limbs import select_limbs
@@ -20,6 +19,7 @@ from components.wiring.connections import (
     connect_feature_decoder,
     connect_rasterizer,
 )
+from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
 from registry.data.loader import RunCache

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components._compat.rendering import drawing_method, find_layer_names, own_method
 from components.base_pipeline import BasePipeline
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
@@ -19,6 +18,7 @@ from components.ops.landmark_states import constant_velocity, from_states, to_st
 from components.ops.regions import find_silhouette
 from components.rendering.animation import RenderingMixin, as_renders, find_poses
 from components.rendering.context_background import context_background
+from components.rendering.methods import drawing_method, find_layer_names, own_method
 from components.training.parameter_groups import with_other_parameters
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need

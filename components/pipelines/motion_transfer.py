@@ -9,10 +9,9 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components._compat.on_backbone import on_backbone
-from components._compat.rendering import compositor_layers
 from components.base_pipeline import RenderingPipeline, read_landmarks
 from components.ops.image.rescale import resize, shrink
+from components.rendering.methods import compositor_layers
 from components.rendering.relative_motion import expand_batch, feature_pairs
 from components.training.gan_single_backward import critic_scores
 from components.training.parameter_groups import with_other_parameters
@@ -24,17 +23,9 @@ from components.wiring.connections import (
     connect_detector,
     connect_rasterizer,
 )
+from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
-from registry.contract import (
-    Batch,
-    Landmarks,
-    Layers,
-    Motion,
-    Outputs,
-    map_tensors,
-    need,
-    nested,
-)
+from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, map_tensors, need, nested
 from registry.ports import get_ports
 from registry.protocols import (
     BackgroundMotion,

@@ -18,12 +18,9 @@ from components.rendering.portrait.face_finding import Face, FaceSearch, drawn_p
 from components.rendering.portrait.face_tracking import FaceTracker
 from components.rendering.portrait.head_warping import HeadWarper
 from components.rendering.portrait.poses import ClipDriver, bend
-from registry._compat.pickles import fills_old_pickles
 from registry.contract import Batch, Landmarks, Outputs, need
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
+from registry.pickles import fills_old_pickles
 from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
 from registry.roles import DETECTORS, PIPELINES
 

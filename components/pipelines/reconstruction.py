@@ -14,8 +14,6 @@ import torch
 from torch import Tensor, nn
 
 from components._compat.decoder_sizes import may_have_own_strides, select_inputs
-from components._compat.on_backbone import on_backbone
-from components._compat.rendering import compositor_layers
 from components.base_pipeline import RenderingPipeline, read_landmarks
 from components.layers.image_pool import ImagePool
 from components.ops.backend.transfer import upload
@@ -23,6 +21,7 @@ from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
 from components.ops.image.rescale import enlarge, shrink
 from components.rendering.animation import landmark_driver
+from components.rendering.methods import compositor_layers
 from components.rendering.relative_motion import expand_batch, has_symmetric_pairs, swap_halves
 from components.training.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
 from components.training.gan_single_backward import critic_scores, frozen_call
@@ -43,7 +42,7 @@ from components.wiring.connections import (
     connect_feature_decoder,
     connect_rasterizer,
 )
-from registry._compat.pickles import fills_old_pickles
+from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
 from registry.contract import (
     Appearance,
@@ -58,6 +57,7 @@ from registry.contract import (
     nested,
 )
 from registry.image_size import ImageSize, as_pair
+from registry.pickles import fills_old_pickles
 from registry.protocols import (
     AppearanceEncoder,
     Bottleneck,

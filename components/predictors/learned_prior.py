@@ -13,7 +13,7 @@ from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
 from components.ops.latent_noise import kl_divergence
-from registry._compat.pickles import fills_old_pickles
+from registry.pickles import fills_old_pickles
 from registry.roles import PREDICTORS
 
 MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude

@@ -11,7 +11,7 @@ from components.layers import recurrent
 from components.layers.condition import Condition, add_condition
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
-from registry._compat.pickles import fills_old_pickles
+from registry.pickles import fills_old_pickles
 from registry.roles import PREDICTORS
 
 

@@ -14,7 +14,7 @@ from components.ops.backend.transfer import constant
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import StateType
 from components.ops.regions import weighted_mean, weighted_median
-from registry._compat.pickles import fills_old_pickles
+from registry.pickles import fills_old_pickles
 from registry.roles import PREDICTORS
 
 # Lengths are in units of the subject's size: the root mean square distance from its centre.

@@ -14,7 +14,6 @@ from components.data.binary.mat_cdf import import_optional, read_cdf, read_mat
 from components.data.media.boxes import squares_around, to_squares
 from components.data.media.files import is_image, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from registry._compat.import_paths import keep_old_names
 from registry.raw import About, RawClip
 from registry.roles import READERS
 from registry.type_aliases import Array
@@ -183,6 +182,3 @@ def _mask_to_box(mask: Array) -> tuple[int, int, int, int]:
         return 0, 0, 0, 0
     left, top = int(columns[0]), int(rows[0])
     return left, top, int(columns[-1]) + 1 - left, int(rows[-1]) + 1 - top
-
-
-keep_old_names(__name__)

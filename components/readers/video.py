@@ -25,23 +25,16 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import DEFAULT_FPS
 from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
-from components.data.sources.find_clips import (
-    Clip,
-    RecordedClip,
-    find_clips,
-    make_names_unique,
-)
+from components.data.sources.find_clips import Clip, RecordedClip, find_clips, make_names_unique
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
 from components.data.subjects.find import DEFAULT_FINDER, MOTION_FINDER, find_subjects
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
-from registry._compat.pickles import fills_old_pickles
-from registry.findings import (
-    with_origin,
-)
+from registry.findings import with_origin
 from registry.io.folders import LeftOut
+from registry.pickles import fills_old_pickles
 from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
 from registry.roles import DETECTORS, READERS

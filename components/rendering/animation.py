@@ -9,7 +9,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from components._compat.rendering import KeepsSubmodules, ReleasedRendering, drawing_method, draws
+from components._compat.rendering import KeepsSubmodules, ReleasedRendering
+from components.rendering.methods import drawing_method, draws
 from components.rendering.relative_motion import relative_motion
 from registry.contract import Landmarks, Outputs, need
 from registry.protocols import Driver, Renders

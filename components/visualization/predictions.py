@@ -18,10 +18,7 @@ from registry.config.sections import parse_section
 from registry.contract import Outputs, need
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
 from registry.errors import format_error
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.protocols import Forecasts
 
 if TYPE_CHECKING:

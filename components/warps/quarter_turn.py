@@ -7,7 +7,6 @@ from torch import Tensor
 
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, affine_spline
-from registry._compat.import_paths import keep_old_names
 from registry.roles import WARPS
 
 
@@ -35,6 +34,3 @@ def quarter_turn_spline(quarters: Tensor) -> Spline:
     # rounded: the cosine of a right angle is 0
     affine = affine_matrix(quarters * torch.pi / 2, unit_scale, 0 * unit_scale).round()
     return affine_spline(affine)
-
-
-keep_old_names(__name__)

@@ -10,7 +10,6 @@ from torch import Tensor
 from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, control_grid, fit
-from registry._compat.import_paths import keep_old_names
 from registry.roles import WARPS
 
 
@@ -64,6 +63,3 @@ def spline_from_offsets(offsets: Tensor, matrix: Tensor) -> Spline:
     control = upload(control_grid(7, extent=6 / 7), offsets)
     spline = fit(control, offsets)
     return Spline(spline.control, spline.weight / 2, spline.affine + matrix)
-
-
-keep_old_names(__name__)

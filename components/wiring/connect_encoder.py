@@ -7,11 +7,9 @@ from collections.abc import Sequence
 from itertools import cycle, islice
 from typing import Any
 
-from components._compat.on_backbone import on_backbone
+from components.wiring.on_backbone import on_backbone
 from registry.composition.draft import REQUIRED
-from registry.composition.inferences import (
-    inference,
-)
+from registry.composition.inferences import inference
 from registry.composition.misfit import find_parts, get_node
 from registry.composition.wiring import Wiring, count_channels
 from registry.contract import Encoding, as_encoding, need

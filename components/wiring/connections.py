@@ -12,12 +12,7 @@ from components.wiring.conform import conform_drawing
 from components.wiring.connect_encoder import connect_encoder
 from registry.composition.misfit import MisfitError
 from registry.composition.wiring import Wiring
-from registry.contract import (
-    Appearance,
-    Encoding,
-    Landmarks,
-    need,
-)
+from registry.contract import Appearance, Encoding, Landmarks, need
 from registry.ports import get_ports
 from registry.typecheck import is_shipped
 

@@ -13,10 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from registry.composition.inferences import (
-    add_inferences,
-    inference,
-)
+from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import get_node
 from registry.config.edits import walk
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config

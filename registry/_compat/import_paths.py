@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
+from functools import partial
 from importlib import import_module
 from importlib.abc import Loader
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from types import FunctionType, ModuleType
 from typing import Any
@@ -21,7 +22,7 @@ from registry._compat.signatures import with_released_signature
 
 
 class ImportAliases(Loader):
-    """Finder and loader of old modules; last on ``sys.meta_path``, so real files come first.
+    """Finder and loader of the modules that the tables name; it leaves all others to Python.
 
     Args:
         moved: old module -> present module.
@@ -32,9 +33,18 @@ class ImportAliases(Loader):
         self.moved, self.renamed = moved, renamed
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        """Return the spec of an old module, or None for any other name."""
-        if name not in self.moved:
+        """Return the spec of a module that the tables name, or None for any other."""
+        if name not in self.moved and name not in self.renamed:
             return None
+        spec = PathFinder.find_spec(name, path)
+        if spec is not None and spec.origin is not None:  # a folder of stale bytecode has none
+            if type(spec.loader) is SourceFileLoader:
+                spec.loader = _KeepsOldNames(name, spec.origin)
+            return spec
+        return self.make_spec(name) if name in self.moved else None
+
+    def make_spec(self, name: str) -> ModuleSpec:
+        """Return the spec of a module that no longer exists."""
         is_package = any(old.startswith(f"{name}.") for old in self.moved)
         return ModuleSpec(name, self, is_package=is_package)
 
@@ -74,14 +84,17 @@ class ImportAliases(Loader):
         raise AttributeError(f"module '{module}' has no attribute '{name}'")
 
 
+class _KeepsOldNames(SourceFileLoader):
+    """Lets a module that still exists answer to the names that it had in earlier releases."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        vars(module)["__getattr__"] = partial(ALIASES.lookup, self.name)
+
+
 def _is_submodule(package: str, name: str) -> bool:
     return find_spec(f"{package}.{name}") is not None
 
 
 ALIASES = ImportAliases(MOVED_MODULES, RENAMED)
-sys.meta_path.append(ALIASES)
-
-
-def keep_old_names(module: str) -> None:
-    """Let a module that still exists answer to the names that it had in earlier releases."""
-    vars(sys.modules[module])["__getattr__"] = lambda name: ALIASES.lookup(module, name)
+sys.meta_path.insert(0, ALIASES)

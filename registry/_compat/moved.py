@@ -1,10 +1,8 @@
-"""Where the modules and names of earlier releases are in ``registry`` and ``components``.
-
-A module that still exists and has a row in ``RENAMED`` calls ``keep_old_names(__name__)``.
-"""
+"""Where the modules and names of earlier releases are in ``registry`` and ``components``."""
 
 # old module -> present module
 MOVED_MODULES = {
+    "components._compat.on_backbone": "components.wiring.on_backbone",
     "components.competitors": "components.baselines",
     "components.compositors.dense_motion": "components.motions.dense_motion",
     "components.compositors.monkeynet_motion": "components.motions.monkeynet",
@@ -93,7 +91,7 @@ MOVED_MODULES = {
     "components.steps.portrait": "components.rendering.portrait",
     "components.steps.rendering": "components.rendering.animation",
     "components.steps.adversarial": "components.training.gan_single_backward",
-    "components.steps.on_backbone": "components._compat.on_backbone",
+    "components.steps.on_backbone": "components.wiring.on_backbone",
     "components.steps.limbs": "components.rendering.select_limbs",
     "components.steps.transfer": "components.rendering.relative_motion",
     "components.transforms.tps_gaussian": "components.warps.tps_gaussian",

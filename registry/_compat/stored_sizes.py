@@ -7,11 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from registry._compat.old_records import read_inferences
-from registry.composition.inferences import (
-    INFERRED_KEY,
-    NOTES_KEY,
-    get_notes,
-)
+from registry.composition.inferences import INFERRED_KEY, NOTES_KEY, get_notes
 from registry.composition.misfit import get_node
 
 VARIABLES = ("num_landmarks", "image_size")  # from which sizes follow

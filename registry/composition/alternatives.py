@@ -10,9 +10,7 @@ from weakref import WeakKeyDictionary
 from registry.build import find_role
 from registry.composition.completion import connect, make_draft, run_model, without_trace
 from registry.composition.draft import REQUIRED, Draft
-from registry.composition.inferences import (
-    get_inferences,
-)
+from registry.composition.inferences import get_inferences
 from registry.composition.misfit import MisfitError, find_parts, get_node
 from registry.errors import ConfigError, format_error
 from registry.image_size import ImageSize

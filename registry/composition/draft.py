@@ -11,10 +11,7 @@ from weakref import WeakKeyDictionary
 
 from registry._compat.signatures import current_signature
 from registry.build import build_to_fill, get_slot, is_component, is_setting, resolve
-from registry.composition.inferences import (
-    Inference,
-    inference,
-)
+from registry.composition.inferences import Inference, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.image_size import ImageSize
 from registry.ports import get_connector, get_ports, get_static_method

@@ -7,10 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from registry.build import is_component, resolve
-from registry.composition.inferences import (
-    Inference,
-    inference,
-)
+from registry.composition.inferences import Inference, inference
 from registry.config.class_names import SECTION_ROLES
 from registry.errors import ConfigError
 from registry.typecheck import check_values, get_arguments

@@ -8,10 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from registry.composition.inferences import (
-    add_inferences,
-    inference,
-)
+from registry.composition.inferences import add_inferences, inference
 from registry.config import init_from
 from registry.config.data_override import read_with_data
 from registry.config.edits import Edit, changed_values

@@ -8,10 +8,7 @@ from typing import Any
 
 from registry.build import build_to_fill
 from registry.composition.completion import can_connect, make_draft, without_trace
-from registry.composition.inferences import (
-    add_inferences,
-    inference,
-)
+from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.config import init_from
 from registry.config.init_from import model_key

@@ -43,10 +43,7 @@ from registry.config.options import (
 )
 from registry.config.overrides import import_plugins, override, split_recipe_options
 from registry.config.prior_skeleton import take_skeleton_from_prior
-from registry.config.runner_keys import (
-    RUNNER_KEYS,
-    check_runner_keys,
-)
+from registry.config.runner_keys import RUNNER_KEYS, check_runner_keys
 from registry.config.sections import validate, warn_of_ignored_keys
 from registry.errors import ConfigError
 

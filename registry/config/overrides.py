@@ -9,9 +9,7 @@ from typing import Any
 
 from registry import plugins
 from registry._compat import configs as compat
-from registry.composition.inferences import (
-    add_inferences,
-)
+from registry.composition.inferences import add_inferences
 from registry.config import init_from
 from registry.config.class_names import with_registered_names
 from registry.config.edits import Edit, drop_inherited_arguments, walk

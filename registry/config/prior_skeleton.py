@@ -8,10 +8,7 @@ from copy import deepcopy
 from typing import Any
 
 from registry.build import build
-from registry.composition.inferences import (
-    add_inferences,
-    inference,
-)
+from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit
 from registry.errors import ConfigError

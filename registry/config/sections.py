@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Annotated, Any, Literal
 
-from registry._compat.pickles import opens_old_pickles
 from registry._compat.signatures import accepts_old_names
 from registry.config.runner_keys import (
     RUNNER_KEYS,
@@ -18,6 +17,7 @@ from registry.config.runner_keys import (
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
+from registry.pickles import opens_old_pickles
 from registry.typecheck import Part, check_arguments
 
 

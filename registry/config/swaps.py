@@ -7,10 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from registry.composition.draft import REQUIRED, Draft, may_need_sizes
-from registry.composition.inferences import (
-    add_inferences,
-    inference,
-)
+from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit, walk
 from registry.config.input_size import get_data_size

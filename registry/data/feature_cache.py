@@ -34,10 +34,10 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from registry._compat.pickles import fills_old_pickles
 from registry.data.deferred_images import identify_images
 from registry.errors import ConfigError, format_error
 from registry.io.atomic import atomic_write
+from registry.pickles import fills_old_pickles
 from registry.runtime.precision import EXACT, installation_tag
 from registry.runtime.progress import write_line
 

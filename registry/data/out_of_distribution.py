@@ -23,11 +23,7 @@ from registry.composition.published import infer_as_published
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
-from registry.findings import (
-    Finding,
-    OutOfDistributionWarning,
-    warn,
-)
+from registry.findings import Finding, OutOfDistributionWarning, warn
 from registry.framing import unwrap_dataset
 from registry.io.atomic import atomic_write
 from registry.runtime import shell

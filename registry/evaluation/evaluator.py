@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from registry._compat.import_paths import keep_old_names
 from registry.build import build_initialized, build_model
 from registry.config.sections import parse_section
 from registry.data.feature_cache import FeatureCache, active_feature_cache, use_feature_cache
@@ -34,9 +33,7 @@ from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.rows import Scores, assemble_rows
 from registry.field_checks import find_missing_field
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.io.start_weights import Weights, find_changed
@@ -45,8 +42,6 @@ from registry.runtime.work_sharing import map_local
 if TYPE_CHECKING:
     from registry.evaluation.batch_loop import Metrics
     from registry.protocols import BatchPredictor
-
-keep_old_names(__name__)
 
 
 def build_metrics(cfg: Mapping[str, Any]) -> Metrics:

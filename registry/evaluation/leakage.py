@@ -15,9 +15,7 @@ from torch.nn import functional as F
 from registry.config.sections import parse_section
 from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 
 THUMBNAIL_SIZE = 32  # pixels; side of the grey images that are compared
 MAX_PIECES = 32

@@ -6,9 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from registry.findings import (
-    as_finding,
-)
+from registry.findings import as_finding
 
 RIDGE_KEY = "with ridge"  # key of a metric's extra value, compared with ridge regression baselines
 MAX_EXTRA_LINES = 4  # of one score; more extra values share a line

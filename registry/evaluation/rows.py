@@ -14,9 +14,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.results_table import RIDGE_KEY, store_notes
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.runtime.precision import PRECISION_KEY
 
 if TYPE_CHECKING:

@@ -10,7 +10,6 @@ Attributes and methods that have a default here are optional. Registering a clas
 lacks, so callers can rely on them. For shapes and fields see :mod:`registry.contract`.
 """
 
-from registry._compat.import_paths import keep_old_names
 from registry.protocols.data import (
     ClipDataset,
     Dataset,
@@ -104,5 +103,3 @@ __all__ = [
     "role_defaults",
     "with_defaults",
 ]
-
-keep_old_names(__name__)

@@ -14,9 +14,7 @@ from typing import Any, TypeVar
 
 from tqdm import tqdm
 
-from registry.findings import (
-    format_line,
-)
+from registry.findings import format_line
 
 T = TypeVar("T")
 REFRESH_INTERVAL_S = 1.0  # between two updates of a bar on a terminal

@@ -20,16 +20,11 @@ import torch
 from torch import nn
 
 from registry._compat.configs import translate_component
-from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import current_signature
 from registry.build import build, find_role, protocol_mismatch, registered_name, resolve
 from registry.docstrings import get_docstring
 from registry.protocols import PROTOCOLS
-from registry.testing.assertions import (
-    check_step,
-    passed_steps,
-    require,
-)
+from registry.testing.assertions import check_step, passed_steps, require
 from registry.testing.data_checks import check_dataset, check_reader, check_transform, check_warp
 from registry.testing.instance_checks import check_detector, check_tracker
 from registry.testing.metric_checks import check_metric
@@ -155,6 +150,3 @@ def find_style_problems(name: str, cls: Any) -> Iterator[str]:
             "its docstring has no line such as 'Source: paper eq 1; paper fig 2', "
             "or 'Source: none' if it follows no paper"
         )
-
-
-keep_old_names(__name__)

@@ -15,9 +15,7 @@ from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_initialized, build_model
 from registry.composition.frozen_parts import describe_random_parts
-from registry.composition.inferences import (
-    get_inferences,
-)
+from registry.composition.inferences import get_inferences
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache

@@ -6,11 +6,7 @@ import json
 import pytest
 
 from registry import load_config
-from registry._compat.corrected_recipes import (
-    CORRECTIONS,
-    config_of_model,
-    without_corrections,
-)
+from registry._compat.corrected_recipes import CORRECTIONS, config_of_model, without_corrections
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train

@@ -7,7 +7,7 @@ import pkgutil
 import numpy as np
 import pytest
 
-from registry._compat import pickles
+from registry import pickles
 from tests.compat.freeze_members import attributes, read_members
 from tests.compat.user_program import Program
 from tests.support.paths import ROOT
@@ -35,7 +35,7 @@ PICKLE_ADVICE = """
 Give each new attribute the value with which the class behaves as it did:
 - a plain value: a default in the class;
 - a submodule, parameter or buffer (which such a default would hide), or a value that is mutable or
-  derived: @fills_old_pickles(NAME=...) from registry/_compat/pickles.py;
+  derived: @fills_old_pickles(NAME=...) from registry/pickles.py;
 - a field: put it last, with a default, and @opens_old_pickles on a dataclass.
 List a moved or renamed class in _compat/moved.py, and one that nothing stores in NEVER_PICKLED."""
 NAME_ADVICE = """

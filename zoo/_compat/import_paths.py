@@ -7,8 +7,10 @@ old name is used.
 from __future__ import annotations
 
 import sys
-from importlib.machinery import ModuleSpec
+from functools import partial
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from zoo._compat.moved import MOVED_MODULES, RENAMED
@@ -25,10 +27,25 @@ def _aliases() -> ImportAliases:
 
 class _Finder:
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        return _aliases().find_spec(name) if name in MOVED_MODULES else None
+        if name not in MOVED_MODULES and name not in RENAMED:
+            return None
+        spec = PathFinder.find_spec(name, path)
+        if spec is None or spec.origin is None:
+            return _aliases().make_spec(name) if name in MOVED_MODULES else None
+        if type(spec.loader) is SourceFileLoader:
+            spec.loader = _KeepsOldNames(name, spec.origin)
+        return spec
 
 
-sys.meta_path.append(_Finder())
+class _KeepsOldNames(SourceFileLoader):
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        vars(module)["__getattr__"] = partial(lookup, self.name)
+        if any(old.startswith(f"{self.name}.") for old in MOVED_MODULES):
+            vars(module).setdefault("__path__", [])  # only a package has submodules
+
+
+sys.meta_path.insert(0, _Finder())
 
 
 def lookup(module: str, name: str) -> Any:
@@ -43,11 +60,3 @@ def lookup(module: str, name: str) -> Any:
     if listed or (module in MOVED_MODULES and not name.startswith("__") and not find_spec(path)):
         return _aliases().lookup(module, name)
     raise AttributeError(f"module '{module}' has no attribute '{name}'")
-
-
-def keep_old_names(module: str) -> None:
-    """Let a module that still exists answer to the names that it had in earlier releases."""
-    namespace = vars(sys.modules[module])
-    namespace["__getattr__"] = lambda name: lookup(module, name)
-    if any(old.startswith(f"{module}.") for old in MOVED_MODULES):
-        namespace.setdefault("__path__", [])  # it was a package, and only those have submodules

@@ -1,7 +1,4 @@
-"""Where the modules and names of earlier releases are in ``zoo``.
-
-A module that still exists and has a row in ``RENAMED`` calls ``keep_old_names(__name__)``.
-"""
+"""Where the modules and names of earlier releases are in ``zoo``."""
 
 # old module -> present module
 MOVED_MODULES = {

@@ -18,12 +18,7 @@ from registry.runtime.progress import write_line
 from registry.training.runner import train_and_evaluate
 from zoo._compat.label_tables import labelled_points
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
-from zoo.fewshot.labels.label_table import (
-    from_normalized,
-    locate_frames,
-    normalize,
-    write_labels,
-)
+from zoo.fewshot.labels.label_table import from_normalized, locate_frames, normalize, write_labels
 from zoo.fewshot.planning.stage_folders import (
     PSEUDO_LABELS_FILE,
     TRIALS_DIR,

@@ -14,7 +14,6 @@ from pathlib import Path
 
 from registry.io.atomic import translate_disk_errors
 from registry.runtime import shell
-from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import CommandResult, UsageError
 from zoo.package.writer import staging_folder
 
@@ -126,6 +125,3 @@ def find_template() -> Path:
     """Return the folder of the template: beside this module in a wheel, else in the checkout."""
     root = Path(__file__).resolve().parents[1]
     return root / "template" if (root / "template").is_dir() else root.parent / "examples/plugin"
-
-
-keep_old_names(__name__)

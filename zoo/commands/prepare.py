@@ -33,7 +33,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import (
     CFG_OPTIONS,
     DEVICE_OPTION,
@@ -363,6 +362,3 @@ def find_configs_using(name: str) -> list[str]:
     from zoo.catalog.config_search import find_configs_with
 
     return find_configs_with(f"data/{name}")
-
-
-keep_old_names(__name__)

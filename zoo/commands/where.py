@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from registry.docstrings import iter_citations
-from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import CommandResult
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -78,6 +77,3 @@ def find_citations(root: Path) -> list[CodeCitation]:
         for entry, file, line, name in iter_citations(*files)
         if (match := CITATION_PATTERN.fullmatch(entry))
     ]
-
-
-keep_old_names(__name__)

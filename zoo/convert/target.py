@@ -9,9 +9,7 @@ from typing import Any, NamedTuple
 from registry.config.init_from import flatten
 from registry.config.loader import load_config
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.runtime.progress import write_line
 from zoo.catalog import index
 from zoo.catalog.entry import Entry

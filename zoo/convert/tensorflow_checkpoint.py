@@ -21,7 +21,6 @@ from numpy.typing import NDArray
 from components.data.binary.encodings import masked_crc32c, read_varint
 from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError
-from zoo._compat.import_paths import keep_old_names
 
 TABLE_MAGIC = 0xDB4775248B80FB57
 MAX_INDEX_BYTES = 1 << 20  # bytes; the index of a model with 500 variables has 30 kB
@@ -206,6 +205,3 @@ def _read_tensor(entry: Fields, file: Path) -> NDArray[np.float32]:
     if masked_crc32c(data) != _get_number(entry, CHECKSUM):
         raise ValueError("its checksum is wrong")
     return np.frombuffer(data, "<f4").reshape(shape).astype(np.float32)
-
-
-keep_old_names(__name__)

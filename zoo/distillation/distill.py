@@ -15,9 +15,7 @@ from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import SCORED_SPLITS, summarize
 from registry.image_size import require_square
 from registry.io import checkpoint

@@ -15,9 +15,7 @@ from registry.data.loader import LazyDatasets, evenly_spaced, sample_fixed
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.evaluation.evaluator import build_baselines
 from registry.evaluation.results_table import store_notes
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io.start_weights import Weights
 
 METRICS = {

@@ -13,9 +13,7 @@ from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device

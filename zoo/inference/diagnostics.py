@@ -9,9 +9,7 @@ import numpy as np
 from components.ops.confidence import MIN_SCORE
 from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import warn_out_of_distribution
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from zoo.formatting import format_apart

@@ -12,7 +12,6 @@ from numpy.typing import NDArray
 
 from registry.instances import Detections
 from registry.runtime.progress import write_line
-from zoo._compat.import_paths import keep_old_names
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.presence import OnlinePresence
 from zoo.inference.chain.zoom import choose_zoom, score_frames
@@ -214,6 +213,3 @@ def _check_frame(frame: Any) -> Array:
     else:
         return np.ascontiguousarray(frame)
     raise ValueError(f"{expected}, not {frame.shape} {frame.dtype}. {advice}")
-
-
-keep_old_names(__name__)

@@ -18,9 +18,9 @@ from numpy.typing import NDArray
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from components.data.store.reader import is_prepared
 from components.visualization.images import write_png
-from registry._compat.pickles import opens_old_pickles
 from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
+from registry.pickles import opens_old_pickles
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.precision import EXACT, NetworkPrecision

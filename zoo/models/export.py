@@ -19,11 +19,11 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry._compat.pickles import opens_old_pickles
 from registry.errors import did_you_mean
 from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.io.atomic import atomic_write
+from registry.pickles import opens_old_pickles
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 from zoo._compat.torchscript import read_torchscript, write_torchscript

@@ -23,7 +23,6 @@ from registry.plugins import find_plugin
 from registry.protocols import Pipeline
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import get_arguments
-from zoo._compat.import_paths import keep_old_names
 from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
@@ -282,6 +281,3 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
         "edges": [list(edge) for edge in model.limbs()],
         "flip_pairs": [list(pair) for pair in flip_pairs],
     }
-
-
-keep_old_names(__name__)

@@ -11,7 +11,6 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry._compat.pickles import fills_old_pickles
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Outputs
 from registry.data.loader import evenly_spaced
@@ -21,11 +20,9 @@ from registry.data.out_of_distribution import (
     OodDetector,
     warn_out_of_distribution,
 )
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.image_size import as_pair
+from registry.pickles import fills_old_pickles
 from registry.protocols import TopDownModel, with_defaults
 from zoo._compat.top_down import undeclared_members
 from zoo.catalog.entry import Entry

@@ -18,13 +18,12 @@ from torch.nn.functional import interpolate
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
-from registry._compat.pickles import opens_old_pickles
 from registry.contract import summarize_fields
 from registry.findings import Finding
 from registry.framing import GEOMETRY_KEYS, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
+from registry.pickles import opens_old_pickles
 from registry.runtime.progress import write_line
-from zoo._compat.import_paths import keep_old_names
 
 ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
 Images = ImageLike | Iterable[ImageLike]
@@ -298,6 +297,3 @@ def _to_rgb_array(image: Any, background: Colour | None = None) -> NDArray[np.ui
         advice = "Pass tensors in [0, 1] of the model's own size directly to predict()."
     actual = f"{image.shape} {image.dtype}"
     raise ValueError(f"an image must be (H, W, 3) uint8 RGB, not {actual}. {advice}")
-
-
-keep_old_names(__name__)

@@ -17,9 +17,7 @@ from components.data.media.resize import fit_image
 from components.data.media.transparency import MAX_MEAN_DIFFERENCE, Colour, blend, read_rgba
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import describe_out_of_distribution
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.image_size import as_pair
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array

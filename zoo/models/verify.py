@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from registry._compat.pickles import opens_old_pickles
+from registry.pickles import opens_old_pickles
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package

@@ -7,10 +7,7 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from registry.findings import (
-    as_finding,
-    warn,
-)
+from registry.findings import as_finding, warn
 from registry.io.checkpoint import upgrade_state_dict
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, WeightsMismatchError

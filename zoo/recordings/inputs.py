@@ -8,9 +8,7 @@ from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import warn_of_video_alpha
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import has_same_geometry, summarize
 from registry.runtime.progress import write_line
 from zoo.models.preprocess import Preprocess

@@ -14,21 +14,19 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components._compat.rendering import own_method
 from components.data.media.displayed import read_displayed
 from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
+from components.rendering.methods import own_method
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
-from registry._compat.pickles import opens_old_pickles
 from registry.contract import Outputs
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io.folders import check_not_input
+from registry.pickles import opens_old_pickles
 from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision

@@ -18,10 +18,11 @@ from numpy.typing import NDArray
 from torch import Tensor
 from torch.nn.functional import interpolate
 
-from components._compat.rendering import drawing_method, iter_released_forecast
+from components._compat.rendering import iter_released_forecast
 from components.data.media.resize import Crop, check_crop
 from components.data.media.transparency import Colour
 from components.data.motion.windows import window_around
+from components.rendering.methods import drawing_method
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError

@@ -23,9 +23,7 @@ from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from registry.runtime.threads import take_turns

@@ -17,10 +17,7 @@ from components.rendering.portrait.clip_survey import Clip, survey_clip
 from components.rendering.portrait.face_finding import NO_FACE, Box
 from components.rendering.portrait.reference_frame import Reference, choose_reference
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.runtime.progress import write_line, write_status
 from zoo.rendering.canvas import Canvas, Drawing, to_crop
 from zoo.rendering.display_aspect import Image

@@ -24,9 +24,7 @@ from components.data.subjects.find import (
 )
 from components.data.subjects.footage import Footage
 from registry.build import build
-from registry.findings import (
-    with_origin,
-)
+from registry.findings import with_origin
 from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line

@@ -17,14 +17,10 @@ from components.data.formats import result_formats
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, filled_to_dense, from_dense, mean_rate, to_dense
 from components.data.formats.regions import Regions
-from registry._compat.pickles import opens_old_pickles
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-    as_finding,
-    warn,
-)
+from registry.findings import Finding, as_finding, warn
 from registry.instances import PossibleIdSwitch
+from registry.pickles import opens_old_pickles
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
 from zoo.results.time_axis import put_on_time_axis

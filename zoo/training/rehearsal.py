@@ -18,10 +18,7 @@ from registry.build import build, resolve
 from registry.composition.inferences import get_inferences
 from registry.config.loader import load_config
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-    format_line,
-)
+from registry.findings import Finding, format_line
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
 from registry.training.job import Job

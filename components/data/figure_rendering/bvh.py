@@ -16,10 +16,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from components.data.formats.text import read_text
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.type_aliases import Array
 
 END_SITE = "EndSite"  # an End Site is called so, followed by the name of its parent

@@ -27,10 +27,7 @@ from components.data.figure_rendering.up_axis import (
 )
 from components.data.media.skipped_files import report_skipped
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 

@@ -19,7 +19,7 @@ from components.data.figure_rendering.skeleton import Skeleton
 from components.data.figure_rendering.surfaces import Figure, random_figure, random_proportions
 from components.data.generated.cameras import Camera, record
 from components.data.generated.noise import Rng, log_uniform, random_tint
-from registry._compat.pickles import fills_old_pickles
+from registry.pickles import fills_old_pickles
 from registry.type_aliases import Array
 
 FRAMES_PER_POSE = 20  # in a clip, a figure moves from one drawn pose to the next

@@ -24,10 +24,7 @@ from components.data.formats.limits import (
 )
 from components.data.formats.text import EncodingError, read_text, stream_lines
 from components.data.media.files import IMAGE_SUFFIXES
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.type_aliases import Array, PathLike
 
 Row = tuple[int, list[str]]  # the row's number in a spreadsheet, and its cells

@@ -12,10 +12,7 @@ from typing import Any
 import yaml
 
 from components.data.formats.limits import MAX_DEPTH, MAX_YAML_BYTES, check_file_size, check_limit
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 
 _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),  # begins with the mark of UTF-16, so it comes first

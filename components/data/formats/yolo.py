@@ -24,10 +24,7 @@ from components.data.formats.limits import (
 )
 from components.data.formats.text import decode_text, native_name, read_text, read_yaml
 from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.type_aliases import Array, PathLike
 
 _SPLITS = {"train": "train", "val": "val", "valid": "val", "validation": "val", "test": "test"}

@@ -25,10 +25,7 @@ from components.data.media.images import (
 )
 from components.data.media.transparency import Colour, blend, read_on
 from components.data.media.video import iter_frames
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.framing import WHITE
 
 DEEP_MODES = ("I", "F")  # first letters of the grey modes that Pillow would clip to 8 bits

@@ -18,9 +18,7 @@ from components.data.media.images import (
     read_image,
 )
 from components.data.media.video import VideoReader
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.framing import STORED
 from registry.runtime.progress import write_line
 

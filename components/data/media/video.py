@@ -28,10 +28,7 @@ from components.data.media.seeking import FrameCursor, checksum
 from components.data.media.tiff import TIFF_SIGNATURES
 from components.data.media.tiff_decoder import TiffDecoder
 from components.data.media.timestamps import clean_timestamps, index_to_ms
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 
 if TYPE_CHECKING:
     from components.data.media.decoder import VideoDecoder

@@ -7,9 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 import numpy as np
 
 from components.data.motion.lighting import MIN_GAIN
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 
 MAX_LISTED_RANGES = 4
 MIN_REPORTED_GAIN = 1.25  # ratio of the brightest to the darkest frame

@@ -26,9 +26,7 @@ from components.layers.pretrained.raft import Raft
 from registry.build import build
 from registry.data.loader import init_worker
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io import provenance
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_folder

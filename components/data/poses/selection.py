@@ -9,9 +9,7 @@ from itertools import compress
 import numpy as np
 
 from components.data.formats.labels import Labels
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.runtime import shell
 from registry.type_aliases import Array
 

@@ -19,9 +19,7 @@ from components.data.formats.yolo import is_yolo
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.skipped_files import describe_skipped
 from components.data.store.database import is_prepared
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 
 # Of files that differ only in these, as DeepLabCut's table and its HDF5 file do, the first is read.
 POSE_SUFFIXES = (".csv", ".tsv", ".json", ".xml", ".slp", ".h5", ".hdf5", ".npz", ".nwb")

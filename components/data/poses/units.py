@@ -7,9 +7,7 @@ from typing import Literal
 import numpy as np
 
 from components.ops.pixel_coordinates import to_pixel
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.type_aliases import Array
 
 Units = Literal["auto", "pixels", "fractions", "percent", "normalized", "world"]

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 
 
 def warn_of_unmatched(

@@ -27,10 +27,7 @@ from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
-from registry.findings import (
-    warn,
-    with_origin,
-)
+from registry.findings import warn, with_origin
 from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair, aspect_of
 from registry.runtime.progress import track_progress

@@ -22,10 +22,7 @@ from components.data.formats.spreadsheet import is_image_name
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.sources.moved_files import fold_name, path_parts
-from registry.findings import (
-    as_finding,
-    warn,
-)
+from registry.findings import as_finding, warn
 from registry.type_aliases import Array
 
 Parts = tuple[str, ...]  # of a path, without case and suffixes

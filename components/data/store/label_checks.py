@@ -22,11 +22,7 @@ from components.data.media.resize import fit_affine, to_pixels
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import are_fractions
 from components.data.store.reader import FrameStore
-from registry.findings import (
-    Finding,
-    Severity,
-    as_finding,
-)
+from registry.findings import Finding, Severity, as_finding
 from registry.type_aliases import Array
 
 # The labels of the papers' datasets are taken as they were released.

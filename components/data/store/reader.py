@@ -35,11 +35,7 @@ from components.data.motion.background import Background
 from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
-from components.data.sources.label_matching import (
-    RecordingFrames,
-    match_frames,
-    stated_names,
-)
+from components.data.sources.label_matching import RecordingFrames, match_frames, stated_names
 from components.data.store import originals
 from components.data.store.database import (
     FORMAT_VERSION,

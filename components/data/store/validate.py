@@ -12,9 +12,7 @@ import cv2
 import numpy as np
 
 from components.data.store.database import connect, decode_points
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.roles import READERS
 from registry.runtime.progress import progress_bar
 

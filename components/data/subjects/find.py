@@ -11,9 +11,7 @@ import numpy as np
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import draw_mask, follow_boxes, window_around
 from components.data.subjects.footage import Footage
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
 from registry.subjects import Box, Camera, Mask, Prompt, Subjects, SubjectTrack

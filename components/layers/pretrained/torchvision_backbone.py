@@ -14,9 +14,9 @@ from components.layers.pretrained.feature_stages import (
     PROBE_SIZE,
     FeatureStages,
 )
-from registry._compat.pickles import fills_old_pickles
 from registry.errors import ConfigError, did_you_mean
 from registry.io.downloads import torchvision_state_dict
+from registry.pickles import fills_old_pickles
 
 # DenseNet's published files have norm.1 for the layer norm1.
 DOTTED_LAYER = re.compile(r"(denselayer\d+\.[a-z]+)\.(?=\d\.)")

@@ -16,13 +16,10 @@ from components.layers.pretrained.feature_stages import (
     PROBE_SIZE,
     FeatureStages,
 )
-from registry._compat.pickles import fills_old_pickles
 from registry.errors import ConfigError, format_error
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.io.downloads import MissingWeightsError, hub_file
+from registry.pickles import fills_old_pickles
 
 # plain vision transformers, for which the library has no backbone class
 PLAIN_TRANSFORMERS = ("vit", "deit", "vit_msn", "ijepa")

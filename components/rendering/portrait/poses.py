@@ -15,10 +15,7 @@ from components.rendering.portrait.expression import ExpressionTransfer
 from components.rendering.portrait.face_finding import Face, face_window
 from components.rendering.portrait.face_tracking import FaceTracker, TrackedFace
 from registry.contract import Landmarks
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 
 REST_FACTOR = 0.7  # on the pose, in each frame whose face is lost
 RETURN_FRAMES = 4  # in which the picture catches up with a face that is back

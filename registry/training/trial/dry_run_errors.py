@@ -8,9 +8,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from registry.composition.alternatives import find_misfit, with_suggestions
-from registry.composition.inferences import (
-    get_inferences,
-)
+from registry.composition.inferences import get_inferences
 from registry.composition.misfit import MisfitError, find_parts
 from registry.composition.other_sizes import BuildModule, replace_size, round_size, suggest_sizes
 from registry.config.input_size import get_image_size

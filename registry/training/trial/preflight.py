@@ -11,9 +11,7 @@ from mmengine.dist import all_gather_object
 
 from registry._compat.configs import former_losses
 from registry.build import build, build_model, is_component, resolve
-from registry.composition.inferences import (
-    get_notes,
-)
+from registry.composition.inferences import get_notes
 from registry.config.edits import walk
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import is_recipe, parse_section

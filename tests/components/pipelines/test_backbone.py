@@ -5,13 +5,13 @@ import pytest
 import torch
 from torch import nn
 
-from components._compat.on_backbone import on_backbone
 from components.bottlenecks.affine import Affine
 from components.datasets.figures import Figures
 from components.encoders.keypoint_hourglass import KeypointHourglass
 from components.losses.feature_reconstruction import find_moving
 from components.metrics.regression import Regression
 from components.ops.regions import find_silhouette
+from components.wiring.on_backbone import on_backbone
 from registry import load_config
 from registry.build import build_model
 from registry.contract import Batch, Landmarks, Outputs

@@ -12,8 +12,8 @@ from numpy.typing import NDArray
 
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
-from registry._compat.pickles import opens_old_pickles
 from registry.evaluation.evaluator import write_metrics
+from registry.pickles import opens_old_pickles
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo._compat.fit_outputs import ReleasedFitFields

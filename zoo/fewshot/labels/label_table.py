@@ -26,9 +26,7 @@ from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 from registry.runtime.progress import write_line

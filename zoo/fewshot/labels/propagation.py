@@ -23,9 +23,7 @@ from components.data.store.reader import FrameStore
 from registry.build import build
 from registry.contract import as_encoding, need
 from registry.errors import ConfigError
-from registry.findings import (
-    Finding,
-)
+from registry.findings import Finding
 from registry.runtime.device import select_device
 from registry.runtime.precision import convert_network, select_precision
 from registry.runtime.progress import track_progress, write_line

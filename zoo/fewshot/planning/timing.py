@@ -19,11 +19,7 @@ from registry.runtime.device import select_device, synchronize
 from registry.runtime.memory_format import to_channels_last
 from registry.runtime.precision import convert_network, select_precision
 from registry.training.optim.optimizer import build_optimizer
-from registry.training.step import (
-    TrainModule,
-    build_optim_wrapper,
-    run_train_step,
-)
+from registry.training.step import TrainModule, build_optim_wrapper, run_train_step
 from zoo.fewshot.planning.plan import MAX_HELD_OUT
 from zoo.fewshot.planning.schedule import Stage, StageMaker
 from zoo.fewshot.recipe import FEATURES, PIXELS

@@ -12,10 +12,7 @@ from typing import Any
 from components.data.store.reader import FrameStore
 from registry import plugins
 from registry.config.loader import load_config
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.runtime.progress import log_to, write_line
 from zoo.fewshot.labels.label_table import single_poses
 from zoo.fewshot.planning.plan import Run, Runs

@@ -20,10 +20,7 @@ from torch import nn
 from components.data.media.synthetic import NOTE, png_metadata
 from registry._compat.corrected_recipes import config_of_model
 from registry.build import resolve
-from registry.composition.inferences import (
-    INFERRED_KEY,
-    NOTES_KEY,
-)
+from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
 from registry.data import out_of_distribution

@@ -30,10 +30,7 @@ from components.data.formats.limits import (
     check_xml_depth,
 )
 from components.data.formats.text import local_name, read_text
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.type_aliases import PathLike
 
 FrameHeader = tuple[str, tuple[int, int]]  # name, and width and height

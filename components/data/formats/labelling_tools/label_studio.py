@@ -12,19 +12,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from components.data.formats.labels import (
-    VISIBLE,
-    Labels,
-    NamedPoints,
-    from_named_points,
-)
+from components.data.formats.labels import VISIBLE, Labels, NamedPoints, from_named_points
 from components.data.formats.limits import MAX_POINTS, check_json_depth, check_limit
 from components.data.formats.text import local_name, read_text
 from components.data.media.files import IMAGE_SUFFIXES
-from registry.findings import (
-    Finding,
-    warn,
-)
+from registry.findings import Finding, warn
 from registry.type_aliases import PathLike
 
 Json = dict[str, Any]

@@ -1,4 +1,4 @@
-"""A pipeline's argument ``backbone``, with the layers that stored models of 0.6.0 have.
+"""A pipeline's argument ``backbone``, whose layers stored models depend on.
 
 A config gets the same effect, with ``encoders/head``, by naming the backbone as its encoder.
 """
