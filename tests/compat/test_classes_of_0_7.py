@@ -12,11 +12,13 @@ import registry
 import zoo
 from components.decoders.imm import Imm
 from components.losses.concentration import Concentration
+from registry._compat.tables import LATER_COMPONENTS
 from registry.contract import Encoding
 from registry.fixed_networks import freeze_pretrained_networks
 from registry.training.runner import train
 from registry.training.step_counter import StepCounter
 from tests.support.paths import ROOT
+from zoo._compat.tables import LATER_ENTRIES
 from zoo.catalog import index
 from zoo.models.preprocess import Preprocess
 
@@ -167,3 +169,10 @@ def test_an_option_for_a_part_that_was_corrected_gives_the_released_config(name,
 def test_preprocess_is_rebuilt_from_its_fields():
     preprocess = Preprocess(32, fit="pad")
     assert Preprocess(**dataclasses.asdict(preprocess)) == preprocess
+
+
+def test_every_later_name_gives_way_to_a_users():
+    frozen = json.loads((ROOT / "tests/compat/releases/0.7.0/frozen.json").read_text("utf-8"))
+    built_in = {name for role in registry.ROLES.values() for name in role.built_in()}
+    assert built_in - frozen["registered"].keys() == LATER_COMPONENTS
+    assert index._builtin_index().entries.keys() - frozen["entries"] == LATER_ENTRIES
