@@ -10,10 +10,12 @@ import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
+from registry.findings import Finding
+from registry.pickles import opens_old_pickles
 from registry.type_aliases import Array
 
 Box = tuple[float, float, float, float]
@@ -52,6 +54,11 @@ class Prompt:
         is_valid = len(values) == 2 or (len(values) == 4 and min(values[2:]) > 0)
         if not is_valid or not all(map(math.isfinite, values)) or (at and not frame.isdecimal()):
             raise ValueError(f"the subject {text!r} is no point and no box. Give {PROMPT_FORMS}.")
+        if max(values) <= 1 and any(value % 1 for value in values):
+            raise ValueError(
+                f"the subject {text!r} is in fractions of the frame, but pixels are meant. "
+                "Multiply x by the frame's width, and y by its height."
+            )
         left, top, width, height = [*values, 0.0, 0.0][:4]
         return cls((left, top, width, height), int(frame or 0))
 
@@ -65,6 +72,21 @@ class Prompt:
         """The point, or the middle of the box, as (x, y)."""
         left, top, width, height = self.box
         return left + width / 2, top + height / 2
+
+
+class Candidate(NamedTuple):
+    """A subject that the user can choose by its number.
+
+    Attributes:
+        number: from 1 in each shot, the most prominent first.
+        label: what it seems to be, such as "dog".
+        frame, box: where it was seen.
+    """
+
+    number: int
+    label: str
+    frame: int
+    box: Box
 
 
 class Mask:
@@ -93,6 +115,7 @@ class Mask:
         return np.unpackbits(bits, count=math.prod(self._shape)).reshape(self._shape) > 0
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class SubjectTrack:
     """One subject in T consecutive frames.
@@ -105,6 +128,7 @@ class SubjectTrack:
             boxes smoothly.
         erase_others: is given the T frames, and yields them without the other subjects. Another
             process may call it, so it must be picklable.
+        subject: its number from 1, which all tracks of one subject share; 0 if that is unknown.
     """
 
     start: int
@@ -112,6 +136,7 @@ class SubjectTrack:
     masks: Sequence[Mask | None] = ()
     crops: Array | None = None
     erase_others: Callable[[Iterable[Any]], Iterator[Any]] | None = None
+    subject: int = 0
 
     @property
     def frames(self) -> range:
@@ -119,6 +144,7 @@ class SubjectTrack:
         return range(self.start, self.start + len(self.boxes))
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class Subjects:
     """The subjects of a recording.
@@ -134,6 +160,8 @@ class Subjects:
         locate: returns the box of the subject in another picture of the same scene, or None.
             Without it, the finder is given that picture as a recording of one frame.
         finder: the registered name of the finder, if it is another than the one that was asked.
+        candidates: the subjects among which the finder has chosen, whether taken or not.
+        supervision: the labels, or the models trained on labels, that the masks come from.
     """
 
     tracks: Sequence[SubjectTrack] = ()
@@ -144,6 +172,8 @@ class Subjects:
     scene: Array | None = None
     locate: Callable[[Array], Box | None] | None = None
     finder: str = ""
+    candidates: Sequence[Candidate] = ()
+    supervision: str = ""
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
@@ -166,3 +196,10 @@ class Camera:
     def is_static(self) -> bool:
         """Whether all frames have the same background."""
         return not (self.moves or self.cuts or self.takes_photographs)
+
+
+def describe_supervision(sources: Sequence[str]) -> list[Finding]:
+    """Return a finding if crops and masks depend on labels; see ``Subjects.supervision``."""
+    message = "crops and masks depend on labels, through {sources}; the finder auto uses none."
+    names = ", ".join(sources)
+    return [Finding("supervised_masks", message, "info", sources=names)] if sources else []

@@ -1,4 +1,4 @@
-"""The default subject finder: by motion before a static camera, and otherwise by features."""
+"""The subject finder without labels: by motion before a static camera, or else by features."""
 
 from __future__ import annotations
 
@@ -65,11 +65,19 @@ class Auto:
             ConfigError: the user has pointed, and the weights cannot be downloaded.
             ValueError: the same for images of different sizes.
         """
-        if footage.prompt is None and max(footage.samples.shape[1:3]) < MIN_FRAME_SIZE:
+        return self.improve(self.find_static(footage), footage)
+
+    def find_static(self, footage: Footage) -> Subjects | None:
+        """Return the answer for a static camera, or None if that does not suit the recording."""
+        if footage.prompt is None and (is_tiny(footage) or _has_one_background(footage)):
             return _ask(self.static, footage)
-        first = None
-        if footage.prompt is None and _has_one_background(footage):
-            first = _ask(self.static, footage)
+        return None
+
+    def improve(self, first: Subjects | None, footage: Footage) -> Subjects:
+        """Return the answer of `find_static` if it is sure, and otherwise ask the other finder."""
+        if first is not None:
+            if is_tiny(footage):
+                return first
             codes = [note.code for note in first.notes if isinstance(note, Finding)]
             if not first.doubt and (NOTHING_MOVES.code not in codes or _is_blank(footage)):
                 return first
@@ -114,6 +122,11 @@ def _has_one_background(footage: Footage) -> bool:
         shares.append((cells > MIN_CHANGED_PIXELS).mean())
     # a short shot counts, but not a hand that passes over the lens
     return bool(np.percentile(shares, CUT_PERCENTILE if camera.cuts else 50) <= MAX_CHANGED_CELLS)
+
+
+def is_tiny(footage: Footage) -> bool:
+    """Return whether frames have too little detail for a network."""
+    return bool(max(footage.samples.shape[1:3]) < MIN_FRAME_SIZE)
 
 
 def _is_blank(footage: Footage) -> bool:

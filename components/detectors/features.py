@@ -4,29 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
-from itertools import pairwise
 from typing import Any
 
-import numpy as np
-
-from components.data.motion.windows import mask_box
-from components.data.subjects.find import POINTING_HINT, describe_absence
+from components.data.subjects.find import POINTING_HINT
 from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import read_keyframes
+from components.data.subjects.keyframes import Keyframe, read_keyframes
+from components.data.subjects.tracks import describe_tracks, jumps_often, link_masks
 from registry.findings import Finding
 from registry.roles import DETECTORS
-from registry.subjects import Mask, Subjects, SubjectTrack
+from registry.subjects import Mask, Prompt, Subjects
 from registry.type_aliases import Array
 
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
 NUM_PATCHES = 576  # of a whole frame
-MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
-MIN_TRACK_SECONDS = 0.3
 MIN_MOTION = 0.5  # see CoarseMasks; with less, a subject is known by its looks alone
 # How many times as much attention it must then get as the background, to count and to be sure.
 MIN_SALIENCE, SURE_SALIENCE = 2.0, 4.0
-MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes
-MAX_JUMP_SHARE = 0.3  # of the keyframes
 
 
 @DETECTORS.register_module("detectors/features")
@@ -70,24 +63,19 @@ class Features:
             ConfigError: the weights are not cached, and cannot be downloaded.
         """
         # these import torch, which a static camera does not need
-        from components.data.subjects.coarse_masks import find_coarse_masks
         from components.data.subjects.outlines import draw_outlines
-        from components.data.subjects.patch_classifier import PatchClassifier
         from components.data.subjects.propagation import propagate_masks
 
         backbone = self._backbone
         keyframes = read_keyframes(footage, self.interval)
-        images = [keyframe.image for keyframe in keyframes]
-        classifier = PatchClassifier(backbone, images, NUM_PATCHES, "looking for the subject")
-        coarse = find_coarse_masks(classifier, keyframes, footage.prompt)
-        del classifier  # it holds the features of all keyframes
+        coarse = self._find_coarse(keyframes, footage.prompt)
         is_known = footage.prompt is not None or coarse.motion >= MIN_MOTION
         key_masks: list[Mask | None] = []
         if is_known or coarse.salience >= MIN_SALIENCE:
             key_masks = draw_outlines(backbone, keyframes, coarse.scores, self.redraw)
         tracks = []
         if any(key_masks):
-            tracks = _link_masks(propagate_masks(footage, keyframes, key_masks), footage)
+            tracks = link_masks(propagate_masks(footage, keyframes, key_masks), footage)
         if not tracks:
             message = "no subject stands out, so the whole image is used. {subject_hint}"
             note = Finding("no_subject", message, "info", subject_hint=POINTING_HINT)
@@ -95,10 +83,26 @@ class Features:
         doubt = ""
         if not is_known and coarse.salience < SURE_SALIENCE:
             doubt = "nothing moves clearly against the background, and nothing stands out clearly"
-        elif not footage.camera.takes_photographs and _jumps_often(key_masks):
+        elif not footage.camera.takes_photographs and jumps_often(key_masks):
             doubt = "its outline often jumps in size"
-        notes = describe_absence(tracks, footage.num_frames, always=True)
+        notes = describe_tracks(tracks, footage)
         return Subjects(tracks=tracks, notes=notes, doubt=doubt)
+
+    def suggest(self, keyframes: Sequence[Keyframe], prompt: Prompt | None) -> list[Mask | None]:
+        """Return the subject's patches in each keyframe, as the start for another finder."""
+        coarse = self._find_coarse(keyframes, prompt)
+        if prompt is None and coarse.motion < MIN_MOTION and coarse.salience < MIN_SALIENCE:
+            return [None] * len(keyframes)
+        pairs = zip(coarse.scores, keyframes)
+        return [Mask(scores > 0, key.window) if scores.any() else None for scores, key in pairs]
+
+    def _find_coarse(self, keyframes: Sequence[Keyframe], prompt: Prompt | None) -> Any:
+        from components.data.subjects.coarse_masks import find_coarse_masks
+        from components.data.subjects.patch_classifier import PatchClassifier
+
+        images = [keyframe.image for keyframe in keyframes]
+        classifier = PatchClassifier(self._backbone, images, NUM_PATCHES, "looking for the subject")
+        return find_coarse_masks(classifier, keyframes, prompt)
 
     def redraw(self, image: Array, scores: Array) -> Array:
         """Return the subject's mask in a close look at a keyframe.
@@ -113,31 +117,6 @@ class Features:
     @cached_property
     def _backbone(self) -> Any:
         from components.layers.pretrained.attending_backbone import AttendingBackbone
+        from registry.runtime.device import select_device
 
-        return AttendingBackbone(self.name, self.weights, self.layers)
-
-
-def _link_masks(masks: Sequence[Mask | None], footage: Footage) -> list[SubjectTrack]:
-    """Return a track for each run of masks within a shot; a short gap does not end it."""
-    missing = (np.nan,) * 4
-    boxes = np.array([mask_box(m.pixels, m.window) if m else missing for m in masks])
-    seen = np.flatnonzero(np.isfinite(boxes[:, 0]))
-    if footage.camera.takes_photographs:  # one clip, if all of them show a subject
-        ends = np.diff(seen) > 1
-        min_frames = 1.0
-    else:
-        shots = np.searchsorted(footage.camera.cuts, seen, side="right")
-        ends = (np.diff(seen) > MAX_GAP_SECONDS * footage.fps + 1) | (np.diff(shots) > 0)
-        min_frames = min(MIN_TRACK_SECONDS * footage.fps, footage.num_frames)
-    runs = [slice(run[0], run[-1] + 1) for run in np.split(seen, np.flatnonzero(ends) + 1)]
-    return [
-        SubjectTrack(start=int(run.start), boxes=boxes[run], masks=masks[run])
-        for run in runs
-        if run.stop - run.start >= min_frames
-    ]
-
-
-def _jumps_often(masks: Sequence[Mask | None]) -> bool:
-    areas = [mask.pixels.mean() * mask.window[2] * mask.window[3] for mask in masks if mask]
-    jumps = [max(pair) > MAX_SIZE_JUMP * min(pair) for pair in pairwise(areas)]
-    return sum(jumps) > MAX_JUMP_SHARE * len(jumps)
+        return AttendingBackbone(self.name, self.weights, self.layers).to(select_device())

@@ -56,6 +56,12 @@ MAX_JUMP_FRACTION = 0.1  # of the frames; with more jumps, they were picked from
 MIN_BUSY_BLOBS, MIN_BUSY_SPAN = 8, 0.85
 MIN_BUSY_CHANGE = 0.1  # of the pixels; specks of bedding change far fewer
 MAX_LOCATED_LENGTH = 1.5  # of a crop's side; a larger blob in a picture is a change of scene
+STAYS_IN_PLACE = Finding(
+    "static_crop",
+    "the subject stays within one crop, so the crop is static. Its masks lack the parts that rest; "
+    "for whole ones, add --subject X,Y or --finder features.",
+    "info",
+)
 NOTHING_MOVES = Finding("nothing_moves", "nothing moves in it, so the whole image is used.", "info")
 
 
@@ -167,7 +173,7 @@ class Motion:
         notes += _describe_size(tracks, scale)
         if not multiple and not any(np.ptp(boxes, axis=0).any() for boxes in crops):
             background = inpaint_foreground(background, samples)
-            notes.append("the subject stays within one crop, so the crop is static.")
+            notes.append(STAYS_IN_PLACE)
         unsure = [t for pair in zip(tracks, crops) for t in _find_unsure(*pair, found.occluders)]
         scene = background if is_static else None
         return Subjects(

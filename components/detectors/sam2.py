@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cached_property
-from importlib.util import find_spec
 from typing import Any
 
 from components.data.subjects.footage import Footage
 from components.detectors.features import DINOV2_SMALL, Features
-from registry.errors import ConfigError
 from registry.roles import DETECTORS
 from registry.subjects import Subjects
 from registry.type_aliases import Array
 
 SAM2_TINY = "hf:facebook/sam2.1-hiera-tiny@de431c4043854a71d8101e17995dfe596bf101a5"
+SIZE_STEP = 32  # pixels; the coarsest stride of SAM 2
 MIN_AGREEMENT = 0.5  # IoU with the outline by colours, below which SAM 2 has drawn something else
 
 
@@ -24,20 +24,19 @@ class Sam2(Features):
 
     This is slower, and meant for sharper masks. SAM 2 has learned from labelled masks, so a model
     that learns from its outlines depends on labels too.
-    It needs the extra ``sam``, and downloads
-    SAM 2.1 once (156 MB, Apache-2.0).
+    It downloads SAM 2.1 once (156 MB, Apache-2.0).
 
     Args:
         name, weights, layers, interval: as for ``detectors/features``.
         segmenter: ``hf:OWNER/REPO[@REVISION]`` or a folder, of a SAM 2 in transformers' format.
-
-    Raises:
-        ConfigError: transformers is not installed.
+        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU and 512 on a CPU.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects
     Source: none
     """
+
+    input_size: int | None = None
 
     def __init__(
         self,
@@ -47,10 +46,10 @@ class Sam2(Features):
         layers: Sequence[int] = (8, 11),
         interval: float = 0.125,
         segmenter: str = SAM2_TINY,
+        input_size: int | None = None,
     ) -> None:
         super().__init__(name=name, weights=weights, layers=layers, interval=interval)
-        if find_spec("transformers") is None:
-            raise ConfigError("SAM 2 needs the extra 'sam'. Run pip install -e '.[sam]'.")
+        self.input_size = check_input_size(input_size)
         self.segmenter = segmenter
 
     def find(self, footage: Footage) -> Subjects:
@@ -60,7 +59,7 @@ class Sam2(Features):
             ConfigError: any weights are not cached, and cannot be downloaded.
         """
         _ = self._segmenter  # a failed download is reported before the long search
-        return super().find(footage)
+        return replace(super().find(footage), supervision="SAM 2")
 
     def redraw(self, image: Array, scores: Array) -> Array:
         """Return the one of SAM 2's masks that agrees best with the outline by colours."""
@@ -71,4 +70,11 @@ class Sam2(Features):
     def _segmenter(self) -> Any:
         from components.layers.pretrained.segmenter import Segmenter  # this imports torch
 
-        return Segmenter(self.segmenter)
+        return Segmenter(self.segmenter, self.input_size)
+
+
+def check_input_size(size: int | None) -> int | None:
+    """Return a side of SAM 2's input; raise ValueError if it cannot take that."""
+    if size is not None and (size <= 0 or size % SIZE_STEP):
+        raise ValueError(f"input_size={size} must be a positive multiple of {SIZE_STEP}.")
+    return size

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 
@@ -29,16 +30,23 @@ from components.data.sources.find_clips import Clip, RecordedClip, find_clips, m
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
-from components.data.subjects.find import DEFAULT_FINDER, MOTION_FINDER, find_subjects
+from components.data.subjects.find import (
+    DEFAULT_FINDER,
+    FILE_FINDER,
+    MOTION_FINDER,
+    find_subjects,
+    finder_name,
+)
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
+from components.data.subjects.selection import divide_selection
 from registry.findings import with_origin
 from registry.io.folders import LeftOut
 from registry.pickles import fills_old_pickles
 from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
 from registry.roles import DETECTORS, READERS
-from registry.subjects import Camera, Prompt, Subjects, SubjectTrack
+from registry.subjects import Camera, Subjects, SubjectTrack
 from registry.type_aliases import Array
 
 
@@ -54,12 +62,15 @@ class _Search(NamedTuple):
 
 @READERS.register_module("readers/video")
 @fills_old_pickles(
-    _finder=None, _prompt=None, _default_finders=lambda _: {}, earlier_finders=lambda _: {}
+    _finder=None,
+    _selections=lambda _: {},
+    _default_finders=lambda _: {},
+    earlier_finders=lambda _: {},
 )
 class Video:
     """One clip per tracked subject, while it is visible; without `autocrop`, one per recording.
 
-    With several subjects, each clip shows one of them, and the background replaces the others.
+    With several subjects, each clip shows one of them. ``detectors/motion`` also erases the others.
 
     Args:
         raw: a video, a TIFF stack, a folder of frames, a folder of these, or a list.
@@ -72,10 +83,11 @@ class Video:
         split: the split that these recordings belong to.
         regions: a file of regions, or its content. Subjects are then looked for in each region by
             itself, and their clips are called ``<recording>/<region>/1`` and so on.
-        finder: finds the subjects. The default is ``detectors/auto``, and in regions
+        finder: finds the subjects. The default is ``detectors/tracked``, and in regions
             ``detectors/motion``.
-        subject: where it is in one frame of the one recording: ``X,Y`` or
-            ``LEFT,TOP,WIDTH,HEIGHT`` in pixels, with ``@FRAME`` for another frame than 0.
+        subject: its number, ``all``, or its place: ``X,Y`` or ``LEFT,TOP,WIDTH,HEIGHT`` in pixels,
+            with ``@FRAME`` for another frame than 0. Semicolons separate several values, each of
+            which may begin with ``RECORDING:``.
 
     Attributes:
         notes: skipped files, and warnings about each recording once `clips` has reached it.
@@ -97,6 +109,7 @@ class Video:
     flip_pairs = ()
     keypoint_names: tuple[str, ...] = ()
     own_recordings = True
+    default_finder = DEFAULT_FINDER
 
     def __init__(
         self,
@@ -109,9 +122,9 @@ class Video:
         split: str = "train",
         regions: str | RegionsContent | None = None,
         finder: SubjectFinder | None = None,
-        subject: str | tuple[float, ...] | None = None,
+        subject: str | int | tuple[float, ...] | None = None,
     ) -> None:
-        self._finder, self._prompt = finder, _parse_subject(subject)
+        self._finder = finder
         self._default_finders: dict[str, SubjectFinder] = {}
         self.earlier_finders: dict[str, str] = {}
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
@@ -131,7 +144,11 @@ class Video:
                 self.recordings += find_clips(path, False, self._skipped_files, left_out)
         if not self.recordings:
             left_out.raise_first()
-        self._check_finder_options()
+        if not isinstance(subject, str | None):  # an option reads 10,20 as numbers
+            subject = ",".join(map(str, np.atleast_1d(subject)))
+        sources = [_source_path(clip) for clip in self.recordings]
+        self._selections = dict(zip(sources, divide_selection(subject, sources)))
+        self._check_finder_options(subject is not None)
         self.notes += left_out.describe()
         make_names_unique(self.recordings)
         for clip in self.recordings:
@@ -141,19 +158,16 @@ class Video:
         if annotations and labels is not None:
             self.annotate(labels, annotations)
 
-    def _check_finder_options(self) -> None:
-        if not self.autocrop and (self._finder or self._prompt):
+    def _check_finder_options(self, has_subject: bool) -> None:
+        if not self.autocrop and (self._finder or has_subject):
             raise ValueError(
                 "autocrop=false stores whole frames, so no subject is looked for. Leave out "
                 "either that, or the finder and the subject."
             )
-        if self._prompt and self.regions is not None:
+        if has_subject and self.regions is not None:
             raise ValueError("regions and a subject both say where to look. Leave out one.")
-        if self._prompt and len(self.recordings) > 1:
-            raise ValueError(
-                f"a subject is a place in one recording, but there are {len(self.recordings)}. "
-                "Prepare each into a set of its own."
-            )
+        if self._finder is not None and finder_name(self._finder) == FILE_FINDER:
+            cast(Any, self._finder).check_recordings(list(self._selections), self.regions)
 
     def annotate(self, labels: Labels, file: str) -> None:
         """Attach the `labels` that were read from `file` to the frames of the recordings.
@@ -246,14 +260,16 @@ class Video:
             return [_Search(Subjects(), sum(1 for _ in read()))]
         fps = _get_fps(clip)
         earlier = self.earlier_finders.get(_source_fields(clip, ())["file"])
-        default = MOTION_FINDER if self.regions else earlier or DEFAULT_FINDER
+        default = MOTION_FINDER if self.regions else earlier or self.default_finder
         finder = self._finder or self._get_default_finder(default)
         searches = [
             _Search(*find_in_region(finder, read, fps, self.crop_scale, region), region)
             for region in (self.regions.regions if self.regions else ())
         ]
         if not searches:
-            with contextlib.closing(Footage(read, fps, self.crop_scale, self._prompt)) as footage:
+            path = _source_path(clip)
+            footage = Footage(read, fps, self.crop_scale, self._selections.get(path), path)
+            with contextlib.closing(footage):
                 subjects, camera = find_subjects(finder, footage), footage.camera
                 steps = footage.camera_steps if camera.moves else None
             searches = [_Search(subjects, footage.num_frames, None, camera, steps)]
@@ -406,9 +422,13 @@ def _get_expected_length(clip: Clip) -> int:
         return 0
 
 
+def _source_path(clip: Clip) -> Path:
+    return clip.paths[0] if clip.one_file else clip.paths[0].parent
+
+
 def _source_fields(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
     """Return the file, the frame names and the reader of a `RecordedClip`."""
-    file = clip.paths[0] if clip.one_file else clip.paths[0].parent
+    file = _source_path(clip)
     names = [f"{t:06d}" if clip.one_file else clip.paths[t].name for t in frames]
     return {"file": str(file.absolute()), "frames": names, "reader": clip.reader}
 
@@ -422,13 +442,21 @@ def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> 
 def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) -> dict[str, Any]:
     """Return what a `RecordedClip` holds of its finder's result."""
     subjects, steps = search.subjects, search.camera_steps
-    finding = {
+    finding: dict[str, Any] = {
         "finder": subjects.finder,
         "camera_moves": search.camera.moves,
         "photographs": search.camera.takes_photographs,
         "rough_masks": subjects.has_rough_masks or not (track and any(track.masks)),
         "doubt": subjects.doubt,
     }
+    if subjects.supervision:
+        finding["supervision"] = subjects.supervision
+    if track and track.subject:
+        finding["subject"] = track.subject
+    shot = bisect_right(search.camera.cuts, frames.start)
+    rivals = [c for c in subjects.candidates if bisect_right(search.camera.cuts, c.frame) == shot]
+    if len(rivals) > 1:
+        finding["candidates"] = [candidate._asdict() for candidate in rivals]
     return {
         "boxes": track.crops if track else None,
         "subject_masks": track.masks if track else (),
@@ -440,12 +468,6 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
 
 def _iter_erased(erase: Callable[[Any], Iterator[Any]], images: Any) -> Iterator[Any]:
     return erase(images())
-
-
-def _parse_subject(subject: str | Sequence[float] | None) -> Prompt | None:
-    if subject is None:
-        return None
-    return Prompt.parse(subject if isinstance(subject, str) else ",".join(map(str, subject)))
 
 
 def _load_regions(given: str | RegionsContent, autocrop: bool) -> Regions:

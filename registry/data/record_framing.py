@@ -54,11 +54,13 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
     return record
 
 
-def list_finders(dataset: Any) -> list[str]:
-    """Return the names of the subject finders that have cropped the frames of a dataset."""
+def list_finders(dataset: Any) -> tuple[list[str], list[str]]:
+    """Return the subject finders that have cropped a dataset, and what labels they depend on."""
     frames = unwrap_dataset(dataset)
-    is_ours = isinstance(frames, DATASETS.get("datasets/frames"))
-    return list(getattr(frames.frame_source(), "finders", ())) if is_ours else []
+    if isinstance(frames, DATASETS.get("datasets/self_training")):
+        return list_finders(frames._datasets[0])
+    source = frames.frame_source() if isinstance(frames, DATASETS.get("datasets/frames")) else None
+    return getattr(source, "finders", []), getattr(source, "supervision", [])
 
 
 def match_prior_to_frames(cfg: Mapping[str, Any], datasets: LazyDatasets) -> None:

@@ -28,6 +28,7 @@ class RunRecord:
         config: the name of its config; None if it was given as resolved values.
         inferred: what was worked out for that; see :mod:`registry.composition.inferences`.
         finders: the subject finders that have cropped its training frames.
+        mask_supervision: the labels, or the models trained on labels, that these have used.
         hardware: the devices that have trained it, in order.
         manual_counters: the paths of the step counters that the user's code advances.
         findings: what its checks have found.
@@ -37,6 +38,7 @@ class RunRecord:
     config: str | None = None
     inferred: Sequence[Mapping[str, Any]] = ()
     finders: Sequence[str] = ()
+    mask_supervision: Sequence[str] = ()
     hardware: Sequence[str] = ()
     manual_counters: Sequence[str] = ()
     findings: Sequence[Mapping[str, Any]] = ()

@@ -13,7 +13,8 @@ class SubjectFinder(Protocol):
     """Finds the subject for ``prepare video``, ``predict --crop`` and ``animate --crop``.
 
     It is among the detectors, and need not be an ``nn.Module``. Building it should be quick, so
-    load any weights when they are first needed.
+    load any weights when they are first needed. With ``follows_selection = True``, it reads all of
+    ``footage.selection`` itself; otherwise it is asked once for each subject that has a prompt.
 
     Attributes:
         fetches_weights: as for a network.

@@ -143,7 +143,7 @@ class Job:
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         self.framing = record_framing(cfg, self.datasets("train"))
-        self.record.finders = list_finders(self.datasets("train"))
+        self.record.finders, self.record.mask_supervision = list_finders(self.datasets("train"))
         match_prior_to_frames(cfg, self.datasets)
         self.datasets("val")
         show_status("building the model ...")

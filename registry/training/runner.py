@@ -32,6 +32,7 @@ from registry.runtime.distributed import init_distributed, leave_together
 from registry.runtime.process_state import allow_open_files, use_cudnn_benchmark
 from registry.runtime.shell import resume_command
 from registry.runtime.threads import use_stored_threads
+from registry.subjects import describe_supervision
 from registry.training.engine.custom_hooks import build_hooks
 from registry.training.engine.dashboard_backends import Status
 from registry.training.engine.mmengine_runner import make_runner, restore_globals
@@ -227,7 +228,8 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     job.warnings = stage.warnings
     stage.messages += job.warnings
     differences = find_differences(job.framing, job.datasets)
-    for note in (*differences, *job.init_notes, *describe_trained_losses(job.module)):
+    supervision = describe_supervision(job.record.mask_supervision)
+    for note in (*supervision, *differences, *job.init_notes, *describe_trained_losses(job.module)):
         stage.say(note)
     progress = {"every": job.settings.log_every, "folder": str(job.work_dir)}
     job.progress = build({"type": "hooks/progress", **progress}, "train")

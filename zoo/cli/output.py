@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import shutil
 import sys
@@ -12,15 +13,26 @@ from zoo.errors import OK, escape_control_characters
 from zoo.formatting import format_number
 
 INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGINT and SIGPIPE
+
+
+class _JoinValues(argparse.Action):
+    """Joins the values of a repeated option with semicolons."""
+
+    def __call__(self, parser: Any, namespace: Any, values: Any, option_string: Any = None) -> None:
+        earlier = getattr(namespace, self.dest, None)
+        setattr(namespace, self.dest, values if earlier is None else f"{earlier};{values}")
+
+
 FINDER_OPTION: dict[str, Any] = {
     "metavar": "NAME",
-    "help": "what finds the subject: motion, features, sam2, or a plugin's; default: the one that "
-    "a model remembers, or else the one that suits the camera",
+    "help": "what finds the subject: tracked, auto (uses no labels), motion, features, sam2, or a "
+    "plugin's; default: tracked, or for a model the one that it has learned with",
 }
 SUBJECT_OPTION: dict[str, Any] = {
+    "action": _JoinValues,
     "metavar": "X,Y[@FRAME]",
-    "help": "a pixel of the video on its subject, or a box LEFT,TOP,WIDTH,HEIGHT around it; the "
-    "frame is 0 by default",
+    "help": "a pixel of the video on its subject, or a box LEFT,TOP,WIDTH,HEIGHT around it, by "
+    "default in frame 0; or the subject's number, or all; repeat it for further frames or subjects",
 }
 LAUNCHER_OPTION: dict[str, Any] = {
     "choices": ("none", "pytorch", "slurm", "mpi"),

@@ -7,11 +7,14 @@
   keypoint-zoo prepare flow CONFIG
 
 `video` finds the subject, whether or not the camera moves, and stores a square
-crop around it for each frame, with its mask. A moving camera needs DINOv2,
-which is downloaded once (88 MB). These options change the crops:
+crop around it for each frame, with its mask. It downloads DETR and SAM 2 once
+(323 MB), except for small subjects before a static camera. These options change
+the crops:
 
   --subject X,Y           the subject is at this pixel of the first frame
-  --finder sam2           sharper masks, from SAM 2
+  --subject 2             take the second of several subjects; or all
+  --finder auto           use no model that has learned from labels
+  --masks DIR             take your own masks, a PNG file for each frame
   --set autocrop=false    whole frames, for several animals that touch
   --set crop_scale=3      wider crops: their side, in lengths of the subject
   --set annotations=FILE  also read labels from this file
@@ -50,8 +53,9 @@ if TYPE_CHECKING:
     from components.data.store.reader import FrameStore
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
+DIGEST_LENGTH = 12
 MAX_LISTED_SKIPS = 5
-VIDEO_FLAGS = ("regions", "finder", "subject")
+VIDEO_FLAGS = ("regions", "finder", "subject", "masks")
 DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", *VIDEO_FLAGS)
 FLOW_FLAGS = ("estimator", "weights", "device", "data", "cfg_options")
 
@@ -106,6 +110,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     datasets.add_argument("--finder", **FINDER_OPTION)
     datasets.add_argument("--subject", **SUBJECT_OPTION)
+    datasets.add_argument(
+        "--masks", metavar="DIR", help="for video: your own masks, as a PNG file for each frame"
+    )
     datasets.add_argument("--launcher", **LAUNCHER_OPTION).default = None
     flow = parser.add_argument_group("flow")
     flow.add_argument(
@@ -193,24 +200,27 @@ def _prepare_dataset(
     regions: str | None = None,
     finder: str | None = None,
     subject: str | None = None,
+    masks: str | None = None,
 ) -> CommandResult:
     from components.data.formats.regions import read_regions
     from components.data.store.label_checks import check_labels
     from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
-    from components.data.subjects.find import PREPARE_AGAIN_HINT, finder_config
+    from components.data.subjects.find import FILE_FINDER, PREPARE_AGAIN_HINT, finder_config
     from registry.build import build
     from registry.config.options import format_option, parse_options
     from registry.findings import as_finding
+    from registry.io.provenance import digest_files
     from registry.runtime import shell
-    from registry.subjects import Prompt
+    from registry.subjects import PROMPT_FORMS
     from registry.wording import format_count
 
     inputs = [*paths, *raw]
     if not inputs:
         raise UsageError(f"prepare {name} needs --raw: the folder with what you downloaded.")
-    if subject is not None:  # first, since the rest of `--subject 10 20` looks like a file
-        Prompt.parse(subject)
+    for path in inputs if subject else ():  # the rest of `--subject 10 20` looks like a file
+        if path.strip(",").isdecimal() and not os.path.exists(path):
+            raise UsageError(f"'{subject} {path}' is no point and no box. Give {PROMPT_FORMS}.")
     if name == "video" and (missing := [path for path in inputs if not os.path.exists(path)]):
         where = "" if os.path.isabs(missing[0]) else f" in the current folder, {os.getcwd()}"
         raise FileNotFoundError(
@@ -231,6 +241,10 @@ def _prepare_dataset(
         reader_options["regions"] = read_regions(file).to_dict()
     if name == "video" and (chosen := finder or reader_options.get("finder")):
         reader_options["finder"] = finder_config(chosen)
+    if masks is not None:
+        if "finder" in reader_options:
+            raise UsageError("--masks and --finder both give the masks. Leave out one.")
+        reader_options["finder"] = {"type": FILE_FINDER, "folder": os.path.abspath(masks)}
     if subject is not None:
         reader_options["subject"] = subject
     reader = build(
@@ -244,6 +258,8 @@ def _prepare_dataset(
     )
     folder = Path(out or f"data/{name}")
     origin = {"reader": name, "options": reader_options}
+    if masks is not None:  # so that the set notices when they change
+        origin["masks"] = digest_files(sorted(Path(masks).rglob("*.[pP][nN][gG]")))[:DIGEST_LENGTH]
     with _explain_resuming():
         result = prepare(
             reader,
@@ -306,14 +322,16 @@ def _prepare_dataset(
 
 def _describe_finders(store: FrameStore) -> list[str]:
     """Return a line for each finder that has found the subject of some clips."""
+    from registry.subjects import describe_supervision
     from registry.wording import format_count
 
     findings = filter(None, map(store.finding, range(len(store.lengths))))
     counts = Counter(finding["finder"].removeprefix("detectors/") for finding in findings)
-    return [
+    lines = [
         f"subject finder: {name}, for {format_count(count, 'clip')}"
         for name, count in counts.items()
     ]
+    return [*lines, *describe_supervision(store.supervision)]
 
 
 def _list_datasets(name: str | None) -> CommandResult:

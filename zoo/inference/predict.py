@@ -17,6 +17,7 @@ from numpy.typing import NDArray
 
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from components.data.store.reader import is_prepared
+from components.data.subjects.selection import parse_selection
 from components.visualization.images import write_png
 from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
@@ -358,7 +359,7 @@ def _needs_crops(
     """Return whether to crop first; raise ValueError if a finder or a subject cannot apply."""
     if finder is None and subject is None:
         return crop
-    if subject is not None and len(sources) > 1:
+    if len(sources) > 1 and (":" in str(subject) or parse_selection(subject).prompts):
         raise ValueError("--subject is a place in one recording. Give each its own command.")
     for source in sources:
         if isinstance(source, Path) and is_prepared(source):

@@ -14,7 +14,7 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import report_skipped
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
-from components.data.subjects.find import finder_config
+from components.data.subjects.find import LABEL_FREE_FINDER, finder_config
 from registry.io.atomic import atomic_write
 from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
@@ -58,6 +58,7 @@ def crop_recording(
     search = {key: value for key, value in search.items() if value is not None}
     options: dict[str, Any] = dict(zip(("raw", "crop_scale"), wanted)) | search
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
+    reader.default_finder = LABEL_FREE_FINDER
     read = [file for clip in reader.recordings for file in clip.paths]
     read += map(Path, reader.left_out.errors)
     # --out may lie inside the input folder

@@ -147,6 +147,9 @@ class PreparedRecording(Recording):
         clips = sorted(spans, key=spans.__getitem__)
         centres = list(map(self._first_and_last_centre, clips))
         individuals = list(assign_individuals([spans[clip] for clip in clips], centres))
+        numbers = [self.store.finding(clip).get("subject", 0) for clip in clips]
+        if count is None and all(numbers):  # the finder knows which clips show one subject
+            individuals = [sorted(set(numbers)).index(number) for number in numbers]
         merged = np.full((shape[0], count or max(individuals) + 1, *shape[1:]), np.nan, np.float32)
         for clip, individual in zip(clips, individuals):
             merged[self._rows[clip][self._chosen(clip)], individual] = by_clip[clip][:, 0]

@@ -17,18 +17,18 @@ from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_image
 from components.data.media.transparency import Colour
 from components.data.motion.windows import box_centers, window_around
 from components.data.subjects.find import (
-    DEFAULT_FINDER,
+    LABEL_FREE_FINDER,
     find_subjects,
     finder_config,
     locate_subject,
 )
 from components.data.subjects.footage import Footage
+from components.data.subjects.selection import divide_selection
 from registry.build import build
 from registry.findings import with_origin
 from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line
-from registry.subjects import Prompt
 from zoo.rendering.backdrops import Backdrops
 from zoo.rendering.canvas import Canvas
 from zoo.rendering.display_aspect import Image
@@ -63,15 +63,15 @@ class SubjectWindows:
         subject: str | None = None,
         max_frames: int | None = None,
     ) -> None:
-        self._finder = build(finder_config(finder or DEFAULT_FINDER), "finder", "detectors")
-        prompt = None if subject is None else Prompt.parse(subject)
+        self._finder = build(finder_config(finder or LABEL_FREE_FINDER), "finder", "detectors")
+        [selection] = divide_selection(subject, [path])
         self._crop_scale = crop_scale or DEFAULT_CROP_SCALE
 
         def read() -> Iterator[Image]:
             return islice(iter_displayed(path, set(), background), max_frames)
 
         self._read = read
-        with contextlib.closing(Footage(read, fps, self._crop_scale, prompt)) as footage:
+        with contextlib.closing(Footage(read, fps, self._crop_scale, selection, path)) as footage:
             self._found = found = find_subjects(self._finder, footage)
         if not found.tracks:
             raise ValueError(

@@ -21,6 +21,7 @@ from registry.type_aliases import Array
 
 INDEX = "index.json"
 MIN_SIDE = 12  # pixels; the minimum side OpenCV accepts
+MIN_HEIGHT = 16  # OpenCV chooses its pyramid by the width alone, and crashes on flatter images
 GREY_TOLERANCE = 8  # of 255: decoders differ by less, a different crop or frame order by more
 
 
@@ -45,7 +46,11 @@ def dense_flow(first: Array, second: Array) -> Array:
     """Return how far each pixel of a gray image (h, w) moves to the next, (h, w, 2) in pixels."""
     # Any: the stub asks for an initial flow, which may be None
     estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-    return np.asarray(estimator.calc(first, second, None))
+    height, width = first.shape
+    if height < MIN_HEIGHT and width > height:
+        padding = (0, MIN_HEIGHT - height), (0, 0)
+        first, second = (np.pad(image, padding, "edge") for image in (first, second))
+    return np.asarray(estimator.calc(first, second, None))[:height]
 
 
 def pixel_grid(shape: Sequence[int]) -> Array:

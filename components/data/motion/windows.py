@@ -34,6 +34,13 @@ def boxes_around(centers: Array, sizes: Array) -> Array:
     return np.concatenate((centers - sizes / 2, sizes), axis=-1)
 
 
+def share_inside(box: Sequence[float], other: Sequence[float]) -> float:
+    """Return the share of a box's area that lies within another."""
+    starts = np.maximum(box[:2], other[:2])
+    ends = np.minimum(np.add(box[:2], box[2:]), np.add(other[:2], other[2:]))
+    return float(np.prod((ends - starts).clip(0)) / max(box[2] * box[3], 1e-9))
+
+
 def window_around(center: Sequence[float], size: Sequence[float]) -> Crop:
     """Return the window of whole pixels with this centre (x, y) and size (width, height)."""
     width, height = round(size[0]), round(size[1])

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from pathlib import Path
 
 import cv2
 import numpy as np
 
+from components.data.media.resize import fit_image
+from components.data.sources.find_clips import find_clips
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
@@ -38,7 +41,12 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
         tiles = [_draw_tile(store, clip, int(t)) for t in frames]
         tiles += [_blank_tile()] * (-len(tiles) % NUM_COLUMNS)
         rows = [np.hstack(tiles[i : i + NUM_COLUMNS]) for i in range(0, len(tiles), NUM_COLUMNS)]
-        title = title_strip(f"{name}: {format_count(length, 'frame')}", NUM_COLUMNS * TILE_SIZE)
+        finding = store.finding(clip)
+        subject = f"subject {finding['subject']}, " if "subject" in finding else ""
+        text = f"{name}: {subject}{format_count(length, 'frame')}"
+        title = title_strip(text, NUM_COLUMNS * TILE_SIZE)
+        with suppress(OSError, IndexError):  # the recording may have moved
+            rows += _draw_candidates(store, clip)
         stem = re.sub(r"[^\w.-]+", "_", name)
         is_taken = any(path.stem == stem for path in paths)
         paths.append(Path(root, "sheets", f"{stem}_{clip}.png" if is_taken else f"{stem}.png"))
@@ -51,6 +59,27 @@ def draw_outline(image: np.ndarray, mask: np.ndarray) -> np.ndarray:
     inside = (mask >= 0.5).astype(np.uint8)
     is_outline = cv2.dilate(inside, np.ones((3, 3), np.uint8)) > inside
     return np.where(is_outline[..., None], np.array(OUTLINE_COLOUR, np.uint8), image)
+
+
+def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
+    """Return a title and a row with all subjects of a clip's shot; nothing if it has only one."""
+    finding = store.finding(clip)
+    if "candidates" not in finding:
+        return []
+    recording = find_clips(Path(store.file(clip)))[0]
+    tiles = []
+    for each in finding["candidates"][:NUM_COLUMNS]:
+        box = np.maximum(np.rint(each["box"]), 1).astype(int).tolist()
+        frame = recording.read(each["frame"]).copy()
+        cv2.rectangle(frame, box, OUTLINE_COLOUR, max(box[2:]) // TILE_SIZE + 1)
+        tile, _ = fit_image(frame, TILE_SIZE, "pad", tuple(box))
+        taken = " (this)" if each["number"] == finding.get("subject") else ""
+        write_names(tile, [(f"{each['number']} {each['label']}{taken}", [3, 11])])
+        tiles.append(tile)
+    if recording.reader is not None:
+        recording.reader.close()
+    row = np.hstack(tiles + [_blank_tile()] * (NUM_COLUMNS - len(tiles)))
+    return [title_strip("the subjects of this shot, for --subject NUMBER", row.shape[1]), row]
 
 
 def _blank_tile() -> np.ndarray:

@@ -49,7 +49,7 @@ from components.data.store.database import (
     prepare_hint,
 )
 from components.data.store.subject_tables import decode_mask
-from components.data.subjects.find import MOTION_FINDER
+from components.data.subjects.find import DEFAULT_FINDER, FILE_FINDER, MOTION_FINDER
 from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair
 from registry.runtime import shell
@@ -484,14 +484,26 @@ class FrameStore:
         names = sorted({finding["finder"] for finding in findings})
         return names or [MOTION_FINDER]  # before 0.8.0, it was the only one and went unnamed
 
+    @property
+    def supervision(self) -> list[str]:
+        """The labels, or the models trained on labels, that its masks come from."""
+        findings = map(self.finding, range(len(self._clips)))
+        sources = {finding.get("supervision", "") for finding in findings}
+        if "detectors/sam2" in self.finders:  # 0.8.0 recorded only its name
+            sources.add("SAM 2")
+        return sorted(filter(None, sources))
+
     def describe_finder(self) -> Framing:
-        """Return the ``finder`` that crops a recording like its clips; nothing for the default."""
+        """Return the ``finder`` that crops a recording like its clips; nothing for ``auto``."""
         names = self.finders
-        if names and (chosen := self.about.get("options", {}).get("finder")):
+        chosen = self.about.get("options", {}).get("finder")
+        if FILE_FINDER in names or (DEFAULT_FINDER in names and not chosen):
+            return {"finder": {"type": DEFAULT_FINDER}}  # the files are of no other recording
+        if names and chosen and (chosen.get("type") != DEFAULT_FINDER or DEFAULT_FINDER in names):
             return {"finder": dict(chosen)}
         findings = list(filter(None, map(self.finding, range(len(self._clips)))))
         is_static = findings and not any(finding.get("camera_moves") for finding in findings)
-        # The default crops a static camera's clips alike, and also serves a moving one.
+        # That crops a static camera's clips alike, and also serves a moving one.
         if len(names) != 1 or (names == [MOTION_FINDER] and is_static):
             return {}
         return {"finder": {"type": names[0]}}

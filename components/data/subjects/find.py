@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
-from components.data.motion.windows import draw_mask, follow_boxes, window_around
+from components.data.motion.windows import draw_mask, follow_boxes, share_inside, window_around
 from components.data.subjects.footage import Footage
 from registry.findings import Finding
 from registry.protocols import SubjectFinder
@@ -17,8 +17,10 @@ from registry.roles import DETECTORS
 from registry.subjects import Box, Camera, Mask, Prompt, Subjects, SubjectTrack
 from registry.type_aliases import Array
 
-DEFAULT_FINDER = "detectors/auto"
+DEFAULT_FINDER = "detectors/tracked"
+LABEL_FREE_FINDER = "detectors/auto"  # also that of a model which records none
 MOTION_FINDER = "detectors/motion"
+FILE_FINDER = "detectors/mask_files"
 POINTING_HINT = (
     "To choose the subject, add --subject X,Y: a pixel on it in the first frame, or X,Y@FRAME."
 )
@@ -26,9 +28,11 @@ BOX_HINT = (
     "Try a box around it in a frame where it is large and stands apart: "
     "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 )
-PREPARE_AGAIN_HINT = "Give --subject to `prepare video` with one recording and another --out."
+PREPARE_AGAIN_HINT = "Give --subject to `prepare video` with another --out."
 PROMPT_TOLERANCE = 0.1  # of a subject's length, by which a point may lie beside its mask
 MIN_PROMPT_SHARE = 0.1  # of the user's box, which the subject must fill
+MIN_SHARE_IN_BOX = 0.6  # of the subject's box, which must lie within the user's
+MIN_FILL = 0.35  # of the user's box, which must lie within the subject's
 PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with either
 MIN_REPORTED_ABSENCE = 0.02  # of the frames
 
@@ -44,15 +48,14 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     name = finder_name(finder)
     follows_prompt = getattr(finder, "follows_prompt", False)
     if footage.prompt is not None and not follows_prompt:
-        raise ValueError(f"{name} cannot be told the subject. Add --finder features instead.")
-    found = finder.find(footage)
-    if not isinstance(found, Subjects):
-        raise ValueError(f"{name} must return Subjects, not {type(found).__name__}.")
+        raise ValueError(f"{name} cannot be told the subject. Add --finder tracked instead.")
+    found = find_selected(finder, footage)
     tracks = [_complete(track, footage, name) for track in found.tracks]
     notes = [*describe_camera(footage.camera), *found.notes]
-    if footage.prompt is not None and not _meets_prompt(tracks, footage.prompt):
-        doubt = f"what was found in frame {footage.prompt.frame} is not where you pointed"
-        found = replace(found, doubt=doubt)
+    for number, prompts in footage.selection.prompts.items():
+        own = [track for track in tracks if track.subject in (0, number)]
+        doubts = filter(None, (_doubt_prompt(own, prompt) for prompt in prompts))
+        found = replace(found, doubt=next(doubts, found.doubt))
     if found.doubt:
         hint = f" {POINTING_HINT}" if follows_prompt else ""
         if footage.prompt is not None:
@@ -60,6 +63,64 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
         message = "the subject is uncertain: {doubt}.{subject_hint}"
         notes.append(Finding("uncertain_subject", message, doubt=found.doubt, subject_hint=hint))
     return replace(found, tracks=tracks, notes=notes, finder=found.finder or name)
+
+
+def find_selected(finder: SubjectFinder, footage: Footage) -> Subjects:
+    """Return the subjects that the user has selected, also with a finder that takes one prompt."""
+    selection = footage.selection
+    if getattr(finder, "follows_selection", False) is True:
+        return _ask(finder, footage)
+    if len(selection.all_prompts) > 1:
+        return _ask_for_each(finder, footage)
+    return select_tracks(_ask(finder, footage), footage)
+
+
+def select_tracks(found: Subjects, footage: Footage) -> Subjects:
+    """Keep the tracks whose numbers the user has chosen; unnumbered ones count in their order."""
+    selection = footage.selection
+    if not selection.numbers or selection.takes_all:
+        return found
+    numbers = [track.subject or place for place, track in enumerate(found.tracks, 1)]
+    selection.check_numbers(numbers)
+    tracks = [track for track, number in zip(found.tracks, numbers) if number in selection.numbers]
+    return replace(found, tracks=tracks)
+
+
+def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
+    found = finder.find(footage)
+    if not isinstance(found, Subjects):
+        raise ValueError(f"{finder_name(finder)} must return Subjects, not {type(found).__name__}.")
+    return found
+
+
+def _ask_for_each(finder: SubjectFinder, footage: Footage) -> Subjects:
+    tracks: list[SubjectTrack] = []
+    notes: list[str] = []
+    doubt = ""
+    for number, (*others, prompt) in footage.selection.prompts.items():
+        found = _ask(finder, footage.with_prompt(prompt))
+        tracks += [replace(track, subject=number) for track in found.tracks]
+        notes += found.notes
+        doubt = doubt or found.doubt
+        if others:
+            message = "{finder} takes only the last place of subject {number}; tracked takes all."
+            name = finder_name(finder)
+            notes.append(Finding("unused_prompt", message, finder=name, number=number))
+    return replace(found, tracks=tracks, notes=list(dict.fromkeys(notes)), doubt=doubt)
+
+
+def _doubt_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> str:
+    """Return how the subject contradicts a prompt; nothing if it does not."""
+    what = f"what was found in frame {prompt.frame}"
+    track = next((each for each in tracks if _meets_prompt([each], prompt)), None)
+    if track is None:
+        return f"{what} is not where you pointed"
+    if prompt.is_point:
+        return ""
+    box = track.boxes[prompt.frame - track.start].tolist()
+    if share_inside(box, prompt.box) < MIN_SHARE_IN_BOX:
+        return f"{what} reaches far beyond your box"
+    return f"{what} fills little of your box" if share_inside(prompt.box, box) < MIN_FILL else ""
 
 
 def locate_subject(finder: SubjectFinder, found: Subjects, picture: Array) -> Box | None:
@@ -105,7 +166,7 @@ def describe_camera(camera: Camera) -> list[str]:
     return notes
 
 
-def describe_absence(tracks: list[SubjectTrack], num_frames: int, always: bool) -> list[str]:
+def describe_absence(tracks: Sequence[SubjectTrack], num_frames: int, always: bool) -> list[str]:
     """Return a note on the frames that no track covers; on few of them only if `always`."""
     is_left_out = np.ones(num_frames, bool)
     for track in tracks:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 from functools import cached_property
 from itertools import pairwise
+from pathlib import Path
 
 import numpy as np
 
@@ -23,6 +25,7 @@ from components.data.motion.cuts import CutDetector, are_photographs
 from components.data.motion.foreground import sample_frames
 from components.data.motion.frame_cache import DownscaledFrames
 from components.data.motion.lighting import equalize_brightness
+from components.data.subjects.selection import Selection
 from registry.runtime.progress import track_progress
 from registry.subjects import Camera, Prompt
 from registry.type_aliases import Array
@@ -42,9 +45,11 @@ class Footage:
         read: returns a new iterator over the frames, (H, W, 3) uint8 RGB or (H, W) gray.
         fps: frames per second.
         crop_scale: side of a crop in lengths of its subject.
-        prompt: where the user has pointed.
+        prompt: where the user has pointed, or all that they have said of the subjects.
+        path: of the recording, if it is a file or a folder.
 
     Attributes:
+        selection: all that the user has said; `prompt` is its first point or box, or None.
         num_frames: 0 if none can be read.
         camera: whether it moves, and where the cuts are.
         small: the downscaled frames.
@@ -61,9 +66,16 @@ class Footage:
         read: Callable[[], Iterable[Array]],
         fps: float,
         crop_scale: float = DEFAULT_CROP_SCALE,
-        prompt: Prompt | None = None,
+        prompt: Prompt | Selection | None = None,
+        path: Path | None = None,
     ) -> None:
-        self.fps, self.crop_scale, self.prompt = fps, crop_scale, prompt
+        self.fps = fps
+        self.crop_scale = crop_scale
+        self.path = path
+        if isinstance(prompt, Prompt):
+            prompt = Selection({1: [prompt]})
+        self.selection = prompt or Selection()
+        self.prompt = next(iter(self.selection.all_prompts), None)
         self._read = read
         self.num_frames, self.has_one_size = 0, True
         self._triples: list[tuple[Array, Array, Array]] = []  # an earlier frame, and two in a row
@@ -80,6 +92,13 @@ class Footage:
 
     def __iter__(self) -> Iterator[Array]:
         return map(expand_gray, self._read())
+
+    def with_prompt(self, prompt: Prompt) -> Footage:
+        """Return the same recording with only this prompt; it need not be closed."""
+        other = copy(self)
+        other.selection = Selection({1: [prompt]})
+        other.prompt = prompt
+        return other
 
     def close(self) -> None:
         """Delete the temporary file of the downscaled frames."""
@@ -106,8 +125,9 @@ class Footage:
         for t, frame in enumerate(self._read()):
             first_size = first_size or frame.shape[:2]
             self.has_one_size &= frame.shape[:2] == first_size
-            if self.prompt is not None and t == self.prompt.frame:
-                _check_inside(self.prompt, frame)
+            for prompt in self.selection.all_prompts:
+                if t == prompt.frame:
+                    _check_inside(prompt, frame)
             yield frame
 
     def _iter_surveyed(self) -> Iterator[Array]:
@@ -146,9 +166,10 @@ class Footage:
         return Camera(shift=shift, cuts=cuts)
 
     def _check_prompt_frame(self) -> None:
-        if self.prompt is not None and 0 < self.num_frames <= self.prompt.frame:
+        last = max((prompt.frame for prompt in self.selection.all_prompts), default=0)
+        if 0 < self.num_frames <= last:
             raise ValueError(
-                f"the subject is given in frame {self.prompt.frame}, but the last frame is "
+                f"the subject is given in frame {last}, but the last frame is "
                 f"{self.num_frames - 1}. Frames count from 0."
             )
 

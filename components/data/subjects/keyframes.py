@@ -56,14 +56,17 @@ class Keyframe:
         return np.asarray(cv2.imdecode(self.encoded, cv2.IMREAD_COLOR))
 
 
-def read_keyframes(footage: Footage, interval: float) -> list[Keyframe]:
-    """Return evenly spaced frames of each shot, with its first and last, and the prompt's frame.
+def read_keyframes(
+    footage: Footage, interval: float, max_interval: float = MAX_INTERVAL_SECONDS
+) -> list[Keyframe]:
+    """Return evenly spaced frames of each shot, with its first and last, and the prompts' frames.
 
     Args:
         footage: the recording.
         interval: seconds between them, in a short recording.
+        max_interval: the same in a long one.
     """
-    shots = dict(_choose_frames(footage, interval))
+    shots = dict(_choose_frames(footage, interval, max_interval))
     keyframes = []
     for t, frame in enumerate(track_progress(footage, footage.num_frames, "reading keyframes")):
         if t in shots:
@@ -84,17 +87,20 @@ def shrink(frame: Array) -> Array:
     return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_LINEAR)
 
 
-def _choose_frames(footage: Footage, interval: float) -> Iterator[tuple[int, range]]:
+def _choose_frames(
+    footage: Footage, interval: float, max_interval: float
+) -> Iterator[tuple[int, range]]:
     """Yield the number of each keyframe, and its shot."""
-    sparse = min(footage.num_frames / MAX_DENSE_KEYFRAMES, MAX_INTERVAL_SECONDS * footage.fps)
+    sparse = min(footage.num_frames / MAX_DENSE_KEYFRAMES, max_interval * footage.fps)
     stride = max(round(interval * footage.fps), sparse, 1)
     for start, stop in pairwise((0, *footage.camera.cuts, footage.num_frames)):
         shot = range(start, stop)
         count = math.ceil((len(shot) - 1) / stride) + 1
         for number in np.rint(np.linspace(start, stop - 1, count)).astype(int).tolist():
             yield number, shot
-        if footage.prompt is not None and footage.prompt.frame in shot:
-            yield footage.prompt.frame, shot
+        for prompt in footage.selection.all_prompts:
+            if prompt.frame in shot:
+                yield prompt.frame, shot
 
 
 def _add_motion(keyframes: Sequence[Keyframe], footage: Footage) -> None:

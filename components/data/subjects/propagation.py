@@ -19,6 +19,7 @@ from components.data.motion.windows import (
 )
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, shrink
+from components.data.subjects.tracks import is_leap
 from components.ops.warp import warp
 from registry.runtime.progress import track_progress
 from registry.subjects import Mask
@@ -45,7 +46,7 @@ def propagate_masks(
         segment = [last, *islice(images, after.number - before.number)]
         last = segment[-1]
         first_mask, last_mask = result[before.number], result[after.number]
-        if first_mask and last_mask and len(segment) > 2:
+        if first_mask and last_mask and len(segment) > 2 and not is_leap(first_mask, last_mask):
             between = _fill_segment(segment, before.size, first_mask, last_mask)
             result[before.number + 1 : before.number + 1 + len(between)] = between
     next(images, None)  # which ends the progress bar

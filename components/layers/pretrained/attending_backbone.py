@@ -62,8 +62,9 @@ class AttendingBackbone(nn.Module):
 
     @torch.no_grad()
     def forward(self, image: Tensor) -> Patches:
-        """Image (3, H, W) in [0, 1] -> its patches."""
+        """Image (3, H, W) in [0, 1] -> its patches, on the CPU."""
         model = self.model
+        image = image.to(self.mean.device)
         grid = model.patch_embed.proj((image[None] - self.mean) / self.std).movedim(1, -1)
         tokens = model.norm_pre(model._pos_embed(grid))
         features = []
@@ -74,8 +75,8 @@ class AttendingBackbone(nn.Module):
         attention = _class_attention(block, previous)[model.num_prefix_tokens :]
         shape = grid.shape[1:3]
         return Patches(
-            torch.cat(features, dim=-1).unflatten(0, shape),
-            (attention / attention.mean()).unflatten(0, shape),
+            torch.cat(features, dim=-1).unflatten(0, shape).cpu(),
+            (attention / attention.mean()).unflatten(0, shape).cpu(),
         )
 
 

@@ -163,6 +163,7 @@ def package_run(
         "config_name": record.config,
         "inferred": _redact_paths(record.inferred),
         "finders": list(record.finders),
+        "mask_supervision": ", ".join(record.mask_supervision) or None,
         "seconds": round(seconds) if (seconds := training_seconds(work_dir)) else None,
         "config": config.name if config is not None else None,
         "overrides": overrides,

@@ -63,6 +63,7 @@ def render_training(config: Mapping[str, Any]) -> str:
         "data": escape(training.get("dataset")),
         "split": escape(training.get("split")),
         "labelled frames": escape(format_number(training.get("labelled_frames"))),
+        "crops and masks depend on labels through": escape(training.get("mask_supervision")),
         "steps": format_number(training.get("steps")),
         "checkpoint": escape(training.get("selection")),
         "seed": format_number(training.get("seed")),

@@ -1,0 +1,130 @@
+"""Follow one subject through the keyframes of a shot, with a segmenter that looks from close by.
+
+The segmenter gets a window around the subject's last place, so that its few pixels suffice for legs
+and tails, and so that it cannot pass to a similar subject far away.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import cv2
+import numpy as np
+
+from components.data.motion.windows import draw_mask, mask_box
+from components.data.subjects.keyframes import Keyframe
+from registry.subjects import Box, Mask, Prompt
+from registry.type_aliases import Array
+
+# Around the subject's last box, in its lengths.
+MARGIN = 0.2
+WIDE_MARGIN = 0.5  # if it reaches the edge of that window
+SEARCH_MARGIN = 1.0  # if it is not in it
+PROMPT_MARGIN = 0.05  # around a prompt's box, beyond which nothing belongs to the subject
+MIN_LENGTH = 0.1  # of the frame's shorter side; a smaller subject gets the margins of this length
+MASK_SIZE = 256
+MIN_LOGIT = -1.0  # below 0, since thin parts are drawn with less confidence
+MIN_PART_AREA = 0.03  # of the mask's largest part; smaller ones are specks
+
+
+def follow_subject(
+    segmenter: Any, keyframes: Sequence[Keyframe], prompts: Sequence[Prompt], patience: float
+) -> Iterator[tuple[int, Mask | None]]:
+    """Yield the number and the mask of keyframes: the prompted one, then later and earlier ones.
+
+    Args:
+        segmenter: a ``VideoSegmenter``.
+        keyframes: consecutive ones of one shot.
+        prompts: points and at most one box, all in one of these.
+        patience: frames for which a lost subject is looked for.
+    """
+    anchor = next(i for i, each in enumerate(keyframes) if each.number == prompts[0].frame)
+    first = _start(segmenter, keyframes[anchor], prompts)
+    yield keyframes[anchor].number, first
+    if first is None:
+        return
+    for onward in (keyframes[anchor + 1 :], keyframes[:anchor][::-1]):
+        last = first
+        last_number = keyframes[anchor].number
+        step = 1
+        is_lost = False
+        for keyframe in onward:
+            if is_lost and abs(keyframe.number - last_number) > patience:
+                break
+            mask = _find_near(segmenter, keyframe, _box(last), step, is_lost)
+            yield keyframe.number, mask
+            is_lost = mask is None
+            if mask is not None:  # otherwise the memory keeps its last sights of the subject
+                last = mask
+                last_number = keyframe.number
+                step += 1
+
+
+def _start(segmenter: Any, keyframe: Keyframe, prompts: Sequence[Prompt]) -> Mask | None:
+    box = next((prompt.box for prompt in prompts if not prompt.is_point), None)
+    image, window = _cut(keyframe, _widen(box, MARGIN, keyframe) if box else keyframe.window)
+
+    def in_window(xy: Any) -> Array:
+        return np.subtract(xy, window[:2]) / window[2:]
+
+    corners = [in_window(box[:2]), in_window(np.add(box[:2], box[2:]))] if box else []
+    points = [in_window(prompt.center) for prompt in prompts if prompt.is_point]
+    logits = segmenter.start(image, corners, points)
+    if box:
+        allowed = Mask(np.ones_like(logits), _widen(box, PROMPT_MARGIN, keyframe))
+        logits = np.where(draw_mask(allowed, window, logits.shape), logits, logits.min())
+    return _to_mask(logits, window)
+
+
+def _find_near(
+    segmenter: Any, keyframe: Keyframe, box: Box, step: int, is_lost: bool
+) -> Mask | None:
+    def look(around: Box, margin: float) -> Mask | None:
+        image, window = _cut(keyframe, _widen(around, margin, keyframe))
+        return _to_mask(segmenter.follow(image, step), window)
+
+    mask = None if is_lost else look(box, MARGIN)
+    if mask is None:
+        return look(box, SEARCH_MARGIN)
+    return (look(_box(mask), WIDE_MARGIN) or mask) if _is_cut_off(mask, keyframe) else mask
+
+
+def _box(mask: Mask) -> Box:
+    return mask_box(mask.pixels, mask.window) or mask.window
+
+
+def _widen(box: Box, margin: float, keyframe: Keyframe) -> Box:
+    left, top, width, height = box
+    extra = margin * max(width, height, MIN_LENGTH * min(keyframe.size))
+    return left - extra, top - extra, width + 2 * extra, height + 2 * extra
+
+
+def _cut(keyframe: Keyframe, window: Box) -> tuple[Array, Box]:
+    """Return the part of a window that lies in a keyframe, as an image and as a box."""
+    image = keyframe.image()
+    size = np.array(image.shape[1::-1])
+    scale = size / keyframe.size
+    start = np.floor(scale * window[:2]).clip(0, size - 1).astype(int)
+    end = np.ceil(scale * np.add(window[:2], window[2:])).clip(start + 1, size).astype(int)
+    box = np.concatenate((start / scale, (end - start) / scale))
+    return image[start[1] : end[1], start[0] : end[0]], tuple(box.tolist())
+
+
+def _to_mask(logits: Array, window: Box) -> Mask | None:
+    if logits.max() <= 0:
+        return None
+    pixels = cv2.resize(logits, (MASK_SIZE, MASK_SIZE), interpolation=cv2.INTER_CUBIC) > MIN_LOGIT
+    _, parts, statistics, _ = cv2.connectedComponentsWithStats(pixels.astype(np.uint8))
+    areas = statistics[:, cv2.CC_STAT_AREA]
+    pixels &= areas[parts] >= MIN_PART_AREA * areas[1:].max(initial=0)
+    return Mask(pixels, window) if pixels.any() else None
+
+
+def _is_cut_off(mask: Mask, keyframe: Keyframe) -> bool:
+    """Return whether a mask touches a side of its window beyond which the frame goes on."""
+    pixels = mask.pixels
+    left, top, width, height = mask.window
+    sides = pixels[:, 0], pixels[0], pixels[:, -1], pixels[-1]
+    beyond = left, top, keyframe.size[0] - left - width, keyframe.size[1] - top - height
+    return any(side.any() and length >= 1 for side, length in zip(sides, beyond))

@@ -1,0 +1,169 @@
+"""Look at a few keyframes of a shot, to name its subjects and to rank them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from components.data.motion.windows import box_centers, mask_box, move_window, share_inside
+from components.data.subjects.keyframes import Keyframe
+from registry.subjects import Box, Candidate, Mask, Prompt
+
+NUM_FRAMES = 4  # of a shot, on which the detector runs
+NUM_CUE_FRAMES = 8
+MAX_CANDIDATES = 8
+SURE_CONFIDENCE = 0.9
+CONFIDENCE_POWER = 4  # DETR gives 0.8 to much that is nothing
+STILL_WEIGHT = 0.1  # of a subject that holds nothing of what moves
+MIN_MOVING_SHARE = 0.15  # of what moves, in the box of a subject that needs no second opinion
+MIN_LARGE_AREA = 0.2  # of the frame; so large a subject needs none either
+MIN_RELATIVE_AREA = 0.1  # of the main subject's box; smaller ones are bystanders
+MAX_OVERLAP = 0.8  # of a box within a better one of its class; with more, it is the same subject
+MIN_CUE_OVERLAP = 0.5  # of the cues' box, within a detection that shows the same subject
+SAMPLE_SIZE = (32, 32)  # pixels at which a box's motion is measured
+UNKNOWN = "object"
+
+Cues = Callable[[Sequence[Keyframe], Prompt | None], Sequence[Mask | None]]
+
+
+class _Sighting(NamedTuple):
+    score: float
+    frame: int
+    detection: Any
+    is_clear: bool
+
+
+class Survey:
+    """Chooses subjects by a detector, and by label-free cues where that knows none.
+
+    Args:
+        detector: an ``ObjectDetector``.
+        cues: returns a rough mask of the subject in each of some keyframes.
+    """
+
+    def __init__(self, detector: Any, cues: Cues) -> None:
+        self._detector = detector
+        self._cues = cues
+        self._sightings: dict[int, list[_Sighting]] = {}
+
+    def knows_subject(self, keyframes: Sequence[Keyframe]) -> bool:
+        """Return whether the detector is sure of one class for what moves, in most frames."""
+        frames = [self._look(keyframe) for keyframe in _sample(keyframes, NUM_FRAMES)]
+        best = [rows[0].detection for rows in frames if rows and rows[0].is_clear]
+        labels = [each.label for each in best if each.label_confidence >= SURE_CONFIDENCE]
+        return any(2 * labels.count(label) > len(frames) for label in labels)
+
+    def find_candidates(self, keyframes: Sequence[Keyframe]) -> list[Candidate]:
+        """Return the subjects of a shot, the most prominent first."""
+        frames = [self._look(keyframe) for keyframe in _sample(keyframes, NUM_FRAMES)]
+        sightings = sorted((row for rows in frames for row in rows), key=lambda row: -row.score)
+        main = sightings[0] if sightings else None
+        if not (main and main.is_clear) and (boxes := self._find_cue_boxes(keyframes)):
+            main = next((row for row in sightings if _agrees(row, boxes)), None)
+            if main is None:
+                # the largest is likeliest to be whole, but may include a neighbour
+                ranked = sorted(boxes.items(), key=lambda item: _area(item[1]))
+                return [Candidate(1, UNKNOWN, *ranked[2 * len(ranked) // 3])]
+        if main is None:
+            return []
+        others = max((_find_others(rows, main) for rows in frames), key=len)
+        return [
+            Candidate(number, row.detection.label, row.frame, row.detection.box)
+            for number, row in enumerate([main, *others][:MAX_CANDIDATES], 1)
+        ]
+
+    def find_again(self, keyframes: Sequence[Keyframe], label: str) -> Prompt | None:
+        """Return the box of a clear subject of this kind, in keyframes that have lost theirs."""
+        if label == UNKNOWN:
+            return next((Prompt(c.box, c.frame) for c in self.find_candidates(keyframes)), None)
+        rows = (row for each in _sample(keyframes, NUM_FRAMES) for row in self._look(each))
+        alike = (row for row in rows if row.is_clear and row.detection.label == label)
+        return next((Prompt(row.detection.box, row.frame) for row in alike), None)
+
+    def complete(self, keyframes: Sequence[Keyframe], prompts: Sequence[Prompt]) -> list[Prompt]:
+        """Add a box to the points of one frame, which alone might mean a shirt or an ear."""
+        if not all(prompt.is_point for prompt in prompts):
+            return list(prompts)
+        point = prompts[0]
+        keyframe = next(each for each in keyframes if each.number == point.frame)
+        boxes = [row.detection.box for row in self._look(keyframe)]
+        if not any(_offset(point, box) <= 1 for box in boxes):
+            nearest = sorted(keyframes, key=lambda each: abs(each.number - point.frame))
+            frames = sorted(nearest[:NUM_FRAMES], key=lambda each: each.number)
+            masks = dict(zip((each.number for each in frames), self._cues(frames, point)))
+            mask = masks[point.frame]
+            boxes = [mask_box(mask.pixels, mask.window)] if mask else []
+        boxes = [box for box in boxes if all(_offset(each, box) <= 1 for each in prompts)]
+        boxes.sort(key=lambda box: _offset(point, box))
+        return [*(Prompt(box, point.frame) for box in boxes[:1]), *prompts]
+
+    def _look(self, keyframe: Keyframe) -> list[_Sighting]:
+        """Return the distinct detections of a keyframe, the best first."""
+        if keyframe.number not in self._sightings:
+            detections = self._detector.detect(keyframe.image(), keyframe.window)
+            rows = sorted((_rate(each, keyframe) for each in detections), key=lambda r: -r.score)
+            self._sightings[keyframe.number] = [
+                row for i, row in enumerate(rows) if not any(_repeats(row, r) for r in rows[:i])
+            ]
+        return self._sightings[keyframe.number]
+
+    def _find_cue_boxes(self, keyframes: Sequence[Keyframe]) -> dict[int, Any]:
+        frames = _sample(keyframes, NUM_CUE_FRAMES)
+        pairs = zip(frames, self._cues(frames, None))
+        return {key.number: mask_box(mask.pixels, mask.window) for key, mask in pairs if mask}
+
+
+def _sample(keyframes: Sequence[Keyframe], count: int) -> list[Keyframe]:
+    """Return evenly spaced keyframes, off the ends, where a subject may enter or leave."""
+    indices = np.unique(((np.arange(count) + 0.5) * len(keyframes) / count).astype(int))
+    return [keyframes[index] for index in indices]
+
+
+def _rate(detection: Any, keyframe: Keyframe) -> _Sighting:
+    """Score a detection by its confidence, its size, its place, and how much of it moves."""
+    box = detection.box
+    area = _area(box) / _area(keyframe.window)
+    moving_share = 1.0
+    if keyframe.moving is not None and keyframe.moving.any():
+        inside = move_window(keyframe.moving, keyframe.window, box, SAMPLE_SIZE)
+        moving_share = area * inside.mean() / keyframe.moving.mean()
+    centrality = 1 - np.linalg.norm(box_centers(box) / keyframe.size - 0.5)
+    prominence = area**0.5 * centrality * (STILL_WEIGHT + moving_share)
+    is_prominent = moving_share >= MIN_MOVING_SHARE or area >= MIN_LARGE_AREA
+    is_clear = is_prominent and detection.confidence >= SURE_CONFIDENCE
+    score = float(detection.confidence**CONFIDENCE_POWER * prominence)
+    return _Sighting(score, keyframe.number, detection, is_clear)
+
+
+def _repeats(row: _Sighting, better: _Sighting) -> bool:
+    boxes = row.detection.box, better.detection.box
+    overlaps = share_inside(*boxes), share_inside(*boxes[::-1])
+    is_same_class = row.detection.label == better.detection.label
+    return (max(overlaps) if is_same_class else min(overlaps)) > MAX_OVERLAP
+
+
+def _agrees(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
+    nearest = min(cue_boxes, key=lambda frame: abs(frame - row.frame))
+    return share_inside(cue_boxes[nearest], row.detection.box) >= MIN_CUE_OVERLAP
+
+
+def _find_others(rows: Sequence[_Sighting], main: _Sighting) -> list[_Sighting]:
+    """Return the detections of one frame that are surely other subjects than the main one."""
+    min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
+    alike = [row for row in rows if row.detection.label == main.detection.label]
+    if main not in rows and len(alike) != 1:  # it is unknown which of them is the main one
+        return []
+    own = main if main in rows else alike[0]
+    sure = (row for row in rows if row != own and row.detection.confidence >= SURE_CONFIDENCE)
+    return [row for row in sure if _area(row.detection.box) >= min_area]
+
+
+def _offset(point: Prompt, box: Box) -> float:
+    """Return how far a point lies from the centre of a box; 1 on its edge."""
+    return float(np.max(2 * np.abs(point.center - box_centers(box)) / np.maximum(box[2:], 1)))
+
+
+def _area(box: Box) -> float:
+    return box[2] * box[3]

@@ -1,0 +1,105 @@
+"""Link the masks of a subject into tracks, and say where it was lost or may have changed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from itertools import pairwise
+
+import numpy as np
+
+from components.data.motion.crop_notes import format_frames
+from components.data.motion.windows import box_centers, mask_box
+from components.data.subjects.find import describe_absence
+from components.data.subjects.footage import Footage
+from registry.findings import Finding
+from registry.subjects import Mask, SubjectTrack
+from registry.type_aliases import Array
+
+MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
+MIN_TRACK_SECONDS = 0.3
+MAX_LEAP = 1.5  # of a subject's length, from one sighting to the next
+MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes
+MAX_JUMP_SHARE = 0.3  # of the keyframes
+MAY_DIFFER = (
+    "the subject is lost and found again at {places}, where it may be another one. Each part is a "
+    "clip of its own. To bind it, add --subject X,Y@FRAME for a frame in each part."
+)
+
+
+def is_leap(first: Mask, second: Mask) -> bool:
+    """Return whether two successive sightings lie too far apart to be of one subject."""
+    boxes = np.array([mask_box(mask.pixels, mask.window) for mask in (first, second)])
+    return bool(_find_leaps(boxes)[0])
+
+
+def link_masks(
+    masks: Sequence[Mask | None], footage: Footage, subject: int = 0, starts: Collection[int] = ()
+) -> list[SubjectTrack]:
+    """Return a track for each run of masks within a shot; a short gap does not end it.
+
+    Args:
+        masks: one for each frame of the footage.
+        footage: the recording.
+        subject: the number of the tracks' subject.
+        starts: further frames at which a new track begins.
+    """
+    missing = (np.nan,) * 4
+    boxes = np.array([mask_box(m.pixels, m.window) if m else missing for m in masks])
+    seen = np.flatnonzero(np.isfinite(boxes[:, 0]))
+    if not len(seen):
+        return []
+    if footage.camera.takes_photographs:  # one clip, if all of them show a subject
+        ends = np.diff(seen) > 1
+        min_frames = 1.0
+    else:
+        parts = np.searchsorted(sorted({*footage.camera.cuts, *starts}), seen, side="right")
+        ends = (np.diff(seen) > MAX_GAP_SECONDS * footage.fps + 1) | (np.diff(parts) > 0)
+        ends |= (np.diff(seen) > 1) & _find_leaps(boxes[seen])
+        min_frames = min(MIN_TRACK_SECONDS * footage.fps, footage.num_frames)
+    runs = [slice(run[0], run[-1] + 1) for run in np.split(seen, np.flatnonzero(ends) + 1)]
+    return [
+        SubjectTrack(start=int(run.start), boxes=boxes[run], masks=masks[run], subject=subject)
+        for run in runs
+        if run.stop - run.start >= min_frames
+    ]
+
+
+def describe_missing(tracks: Sequence[SubjectTrack], footage: Footage) -> list[str]:
+    """Return findings on the frames that lack a subject."""
+    findings: list[str] = describe_absence(tracks, footage.num_frames, always=True)
+    hidden = {each.start + t for each in tracks for t in np.flatnonzero(np.isnan(each.boxes[:, 0]))}
+    if hidden:
+        message = "a subject is briefly lost in {places}; these stay in its clip without a mask."
+        places = format_frames(sorted(hidden))
+        findings.append(Finding("subject_hidden", message, "info", places=places))
+    return findings
+
+
+def describe_tracks(tracks: Sequence[SubjectTrack], footage: Footage) -> list[str]:
+    """Return `describe_missing`, and a finding on the frames where the subject may change."""
+    findings = describe_missing(tracks, footage)
+    prompted = {prompt.frame for prompt in footage.selection.all_prompts}
+    returns = [
+        later.start
+        for earlier, later in pairwise(sorted(tracks, key=lambda each: (each.subject, each.start)))
+        if earlier.subject == later.subject
+        and not any(earlier.start < cut <= later.start for cut in footage.camera.cuts)
+        and any(prompted.isdisjoint(each.frames) for each in (earlier, later))
+    ]
+    if returns:
+        findings.append(Finding("subject_may_differ", MAY_DIFFER, places=format_frames(returns)))
+    return findings
+
+
+def jumps_often(masks: Sequence[Mask | None]) -> bool:
+    """Return whether the area of a subject often jumps from one keyframe to the next."""
+    areas = [mask.pixels.mean() * mask.window[2] * mask.window[3] for mask in masks if mask]
+    jumps = [max(pair) > MAX_SIZE_JUMP * min(pair) for pair in pairwise(areas)]
+    return sum(jumps) > MAX_JUMP_SHARE * len(jumps)
+
+
+def _find_leaps(boxes: Array) -> Array:
+    """Return for each of boxes (N, 4) but the last whether the next is too far from it."""
+    lengths = boxes[:, 2:].max(axis=1)
+    distances = np.linalg.norm(np.diff(box_centers(boxes), axis=0), axis=1)
+    return np.asarray(distances > MAX_LEAP * np.maximum(lengths[:-1], lengths[1:]))

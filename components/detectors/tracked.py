@@ -1,0 +1,228 @@
+"""The default subject finder: DETR names the subjects, and SAM 2 follows them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cached_property
+from itertools import groupby
+from typing import Any
+
+import numpy as np
+
+from components.data.motion.crop_notes import format_frames
+from components.data.motion.windows import box_centers
+from components.data.subjects.find import POINTING_HINT, find_selected, select_tracks
+from components.data.subjects.footage import Footage
+from components.data.subjects.keyframes import Keyframe, read_keyframes
+from components.data.subjects.shot_search import ShotSearch
+from components.data.subjects.survey import Survey
+from components.data.subjects.tracks import describe_tracks, jumps_often, link_masks
+from components.detectors.auto import Auto, is_tiny
+from components.detectors.sam2 import SAM2_TINY, check_input_size
+from registry.findings import Finding
+from registry.roles import DETECTORS
+from registry.runtime.progress import progress_bar, write_line
+from registry.subjects import Candidate, Subjects, SubjectTrack
+
+DETR = "hf:facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
+ANIMALS = ("bird", "cat", "dog", "horse", "sheep", "cow", "elephant", "bear", "zebra", "giraffe")
+MIN_COLOUR = 2.0  # grey levels by which the hue varies over a frame; a lab's camera has none
+# Lengths of what moves before a static camera, as shares of the frame's shorter side.
+SMALL_LENGTH = 0.3  # below it, no network is asked
+LARGE_LENGTH = 0.7  # above it, a subject hides its own background
+LENGTH_PERCENTILE = 90
+MAX_LISTED_SHOTS = 3
+OFFLINE = (
+    "DETR and SAM 2 would find the subject better, but their weights are not cached and the Hub is "
+    "out of reach, so --finder auto is used. Connect once, and repeat this with another --out."
+)
+
+
+@DETECTORS.register_module("detectors/tracked")
+class Tracked:
+    """Finds people and animals with DETR, and follows their masks with SAM 2.
+
+    It numbers the subjects of each shot, and takes the most prominent unless the user chooses.
+    Where DETR knows none, the cues of ``detectors/features`` point at one. The networks run on
+    keyframes, and optical flow carries the masks between them. Both have learned from labels, and
+    are downloaded once (167 and 156 MB, Apache-2.0). Without them, ``detectors/auto`` serves.
+
+    A static camera keeps the answer of ``detectors/motion`` if its picture is monochrome, if the
+    subjects are small, or if DETR does not know them, as with mice and flies.
+
+    Args:
+        detector, segmenter: a DETR and a SAM 2 in transformers' format, as
+            ``hf:OWNER/REPO[@REVISION]`` or a folder.
+        classes: those of the detector that can be subjects.
+        interval: seconds between keyframes.
+        max_interval: the same in a recording that would have more than 200.
+        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU and 448 on a CPU.
+
+    Shapes:
+        frames (H, W, 3) uint8 RGB -> Subjects
+    Source: none
+    """
+
+    fetches_weights = True
+    follows_prompt = True
+    follows_selection = True
+
+    def __init__(
+        self,
+        *,
+        detector: str = DETR,
+        segmenter: str = SAM2_TINY,
+        classes: Sequence[str] = ("person", *ANIMALS),
+        interval: float = 0.16,
+        max_interval: float = 0.4,
+        input_size: int | None = None,
+    ) -> None:
+        if not classes or min(interval, max_interval) <= 0:
+            raise ValueError("classes must not be empty, and the intervals must be above 0.")
+        self.detector = detector
+        self.segmenter = segmenter
+        self.classes = classes
+        self.interval = interval
+        self.max_interval = max_interval
+        self.input_size = check_input_size(input_size)
+        self._label_free = Auto()
+        self.candidates = self._label_free.candidates
+
+    def find(self, footage: Footage) -> Subjects:
+        """Return the selected subjects, with a track for each shot and each time in view.
+
+        Raises:
+            ConfigError: weights that the user has chosen, or that a prompt needs, are unavailable.
+            ValueError: no subject has the chosen number.
+        """
+        static = self._label_free.find_static(footage)
+        length = _measure_length(static, footage)
+        if static and (length < SMALL_LENGTH or _is_monochrome(footage) or is_tiny(footage)):
+            return self._find_without_labels(footage, static)
+        if not self._has_weights:
+            found = self._find_without_labels(footage, static)
+            return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
+        keyframes = read_keyframes(footage, self.interval, self.max_interval)
+        survey = Survey(self._detector, self._suggest)
+        if length < LARGE_LENGTH and not survey.knows_subject(keyframes):
+            return self._find_without_labels(footage, static)
+        with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
+            search = ShotSearch(footage, survey, self._segmenter, progress.update)
+            for _, shot in groupby(keyframes, lambda keyframe: keyframe.shot):
+                search.search(list(shot))
+        footage.selection.check_numbers([each.number for each in search.candidates])
+        found = _to_subjects(search, keyframes, footage)
+        return found if found.tracks or static is None else static
+
+    def _find_without_labels(self, footage: Footage, static: Subjects | None) -> Subjects:
+        if static is None:
+            return find_selected(self._label_free, footage)
+        return select_tracks(self._label_free.improve(static, footage), footage)
+
+    def _suggest(self, keyframes: Sequence[Keyframe], prompt: Any) -> Any:
+        """Return the rough masks of the label-free cues; none if DINOv2 cannot be downloaded."""
+        from registry.io.downloads import MissingWeightsError
+
+        try:
+            return self._label_free.moving.suggest(keyframes, prompt)
+        except MissingWeightsError as error:
+            message = "only people and common animals can be found: {error}"
+            write_line(Finding("finder_unavailable", message, error=error))
+            return [None] * len(keyframes)
+
+    @cached_property
+    def _has_weights(self) -> bool:
+        # these import torch, which a recording of a laboratory does not need
+        from components.layers.pretrained.transformers_files import fetch_model
+        from registry.io.downloads import MissingWeightsError
+
+        try:
+            fetch_model(self.detector, "DETR")
+            fetch_model(self.segmenter, "SAM 2")
+        except MissingWeightsError:
+            if (self.detector, self.segmenter) != (DETR, SAM2_TINY):
+                raise
+            return False
+        return True
+
+    @cached_property
+    def _detector(self) -> Any:
+        from components.layers.pretrained.object_detector import ObjectDetector
+
+        return ObjectDetector(self.detector, self.classes)
+
+    @cached_property
+    def _segmenter(self) -> Any:
+        from components.layers.pretrained.video_segmenter import VideoSegmenter
+
+        return VideoSegmenter(self.segmenter, self.input_size)
+
+
+def _measure_length(static: Subjects | None, footage: Footage) -> float:
+    """Return the length of the longest subject that motion shows; infinite without a sure one."""
+    if static is None or static.doubt or not static.tracks:
+        return np.inf
+    lengths = np.concatenate([track.boxes[:, 2:].max(axis=1) for track in static.tracks])
+    side = min(footage.samples.shape[1:3]) * footage.small.scale
+    return float(np.nanpercentile(lengths, LENGTH_PERCENTILE) / side)
+
+
+def _is_monochrome(footage: Footage) -> bool:
+    frame = footage.samples[len(footage.samples) // 2].astype(np.float32)
+    hues = frame - frame.mean(axis=-1, keepdims=True)
+    return bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
+
+
+def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Footage) -> Subjects:
+    from components.data.subjects.propagation import propagate_masks  # this imports torch
+
+    tracks: list[SubjectTrack] = []
+    doubt = ""
+    for subject, by_frame in sorted(search.masks.items()):
+        key_masks = [by_frame.get(keyframe.number) for keyframe in keyframes]
+        masks = propagate_masks(footage, keyframes, key_masks)
+        tracks += link_masks(masks, footage, subject, search.restarts)
+        if not footage.camera.takes_photographs and jumps_often(key_masks):
+            doubt = "its outline often jumps in size"
+    if not tracks:
+        message = "no subject stands out, so the whole image is used. {subject_hint}"
+        return Subjects(notes=[Finding("no_subject", message, subject_hint=POINTING_HINT)])
+    return Subjects(
+        tracks=tracks,
+        notes=[*_describe_choice(search, footage), *describe_tracks(tracks, footage)],
+        doubt=doubt,
+        candidates=search.candidates,
+        supervision="DETR and SAM 2",
+    )
+
+
+def _describe_choice(search: ShotSearch, footage: Footage) -> list[Finding]:
+    """Return findings on the shots in which the finder has chosen for the user."""
+    shots: list[list[Candidate]] = []
+    for candidate in search.candidates:
+        if candidate.number == 1:
+            shots.append([])
+        shots[-1].append(candidate)
+    findings = []
+    if footage.prompt is not None and shots:
+        message = "no --subject lies in the shots of {places}, so their most prominent is taken."
+        places = format_frames([shot[0].frame for shot in shots])
+        findings.append(Finding("unprompted_shot", message, places=places))
+    crowded = [shot for shot in shots if len(shot) > 1]
+    for shot in crowded[:MAX_LISTED_SHOTS]:
+        names = ", ".join(_describe_candidate(each, each.number in search.masks) for each in shot)
+        hint = "" if footage.selection else " Choose with --subject NUMBER, or --subject all."
+        message = "it has {count} subjects: {names}.{subject_hint}"
+        values: dict[str, Any] = {"count": len(shot), "names": names, "subject_hint": hint}
+        findings.append(Finding("several_subjects", message, "note", **values))
+    if others := [shot[0].frame for shot in crowded[MAX_LISTED_SHOTS:]]:
+        message = "there are also several subjects in {places}."
+        findings.append(Finding("several_subjects", message, "note", places=format_frames(others)))
+    return findings
+
+
+def _describe_candidate(candidate: Candidate, is_taken: bool) -> str:
+    x, y = box_centers(candidate.box)
+    text = f"{candidate.number} {candidate.label} at {x:.0f},{y:.0f}@{candidate.frame}"
+    return f"{text} (taken)" if is_taken else text
