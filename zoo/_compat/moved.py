@@ -226,6 +226,7 @@ RENAMED = {
     },
     "zoo.errors": {"printable": "escape_control_characters"},
     "zoo.exporting": {"Exported": "ExportResult", "features": "zoo.models.features:features"},
+    "zoo.inference.live": {},  # it was a package
     "zoo.fewshot.schedule": {"Checkpoint": "StageScores"},
     "zoo.fingerprint": {
         "fingerprint": "compute_golden",

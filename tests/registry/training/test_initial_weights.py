@@ -91,7 +91,7 @@ def test_a_frozen_part_needs_all_its_layers(tmp_path):
 def test_a_frozen_part_with_other_settings_than_its_weights_is_named(tmp_path):
     file, _ = store(tmp_path, "factorized_puppets", **{"model.rasterizer.scale": 3.0})
     _, [note] = start(tmp_path, "forecast_puppets", {"image_pipeline": f"{file}:pipeline"})
-    assert note.startswith("warning: model.image_pipeline.rasterizer.scale is 2.0, but ")
+    assert note.line.startswith("warning: model.image_pipeline.rasterizer.scale is 2.0, but ")
     assert "was trained with 3.0" in note
 
 
@@ -105,7 +105,7 @@ def test_a_frozen_part_without_weights_is_named(tmp_path):
 
     assert notes({"image_pipeline": f"{file}:pipeline"}) == []
     [note] = notes({})
-    assert note.startswith("warning: model.image_pipeline is frozen, and so keeps its random")
+    assert note.line.startswith("warning: model.image_pipeline is frozen, and so keeps its random")
 
 
 def test_a_frozen_part_that_gets_other_frames_is_named(tmp_path):
