@@ -5,9 +5,6 @@ same frame, in the configured number. `tests/support/journey/choices.py` lists w
 JOURNEY_EXAMPLES and SEED set the number and the seed of the draws in the third tier.
 """
 
-import contextlib
-import io
-import json
 import os
 import shutil
 import tempfile
@@ -24,11 +21,11 @@ import registry
 import zoo
 from registry.training.runner import train_and_evaluate
 from tests.support.journey.choices import EXPORTS, JOURNEYS, Journey
+from tests.support.journey.commands import command
 from tests.support.journey.methods import METHODS, SWAPS
 from tests.support.journey.plugin import COMPONENTS
 from tests.support.journey.project import write_project
 from tests.support.journey.reference import make_reference
-from zoo.cli.app import main
 
 EXAMPLES = int(os.environ.get("JOURNEY_EXAMPLES", "40"))
 SEED = int(os.environ.get("SEED", "0"))
@@ -229,12 +226,3 @@ def export(journey, part):
     suffix, load = EXPORTS[journey.export]
     command(f"export package --format {journey.export} --part {part} --out {part}{suffix}")
     return load(part + suffix)
-
-
-def command(line):
-    """Run a command that must succeed, and return its JSON document."""
-    with contextlib.redirect_stdout(io.StringIO()) as output:
-        status = main([*line.split(), "--json"])
-    document = json.loads(output.getvalue())
-    assert status == 0, f"`{line}` fails: {document}"
-    return document
