@@ -1,7 +1,7 @@
 """An earlier release starts a journey, and this tree must go on with it as that release would.
 
 `tests/support/releases/draws.py` lists what is drawn, and `stages.py` what is compared. These
-variables steer the third tier:
+variables steer the third tier, and LATER_RELEASE and RECORDS the slow one too:
 
 - EARLIER_RELEASE, LATER_RELEASE: a version, a commit or a checkout's folder. By default, each
   release of `COMMITS` is compared with this tree.
@@ -34,7 +34,7 @@ DRAWS = [int(number) for number in os.environ.get("DRAWS", "").split(",") if num
 RECORDS = os.environ.get("RECORDS")
 
 FEW_EXAMPLES = 3
-FEW_SEEDS = {"0.7.0": 0, "0.8.0": 1}
+FEW_SEED = 0  # its first draws are cheap, and reach every stage
 ATTEMPTS_PER_EXAMPLE = 10
 RECORD_FILE = Path("record.pickle")
 
@@ -52,7 +52,7 @@ class Record:
 @pytest.mark.slow
 @pytest.mark.parametrize("version", COMMITS)
 def test_a_few_journeys_go_on_as_in_their_release(version, travel):
-    compared = travel(version, LATER_RELEASE, FEW_SEEDS[version], FEW_EXAMPLES)
+    compared = travel(version, LATER_RELEASE, FEW_SEED, FEW_EXAMPLES)
     assert set(compared) == {stage.__name__ for stage in STAGES}
 
 

@@ -108,14 +108,21 @@ def start_with_cropped_set(random):
 def _draw_journey(random, **choices):
     journey = replace(draw_journey(random), has_test_set=True, **choices)
     if LIBRARY_VERSION == "0.7.0":
-        return _without_announced_changes(journey)
+        return _without_announced_changes(_within_limits_of_0_7(journey))
+    return journey
+
+
+def _within_limits_of_0_7(journey):
+    """It has no finders, and cannot publish an oblong model that has measured its images."""
+    if journey.layout == "prepared by a finder":
+        journey = replace(journey, layout="prepared")
+    if journey.shape != "square":
+        journey = replace(journey, measures_images=False)
     return journey
 
 
 def _without_announced_changes(journey):
     """Leave out what the changelog of 0.8.0 asks users to predict or to train again."""
-    if journey.layout == "prepared by a finder":  # 0.7.0 has none
-        journey = replace(journey, layout="prepared")
     # The training set now decides how frames are made, where the test set did.
     journey = replace(journey, frames_test_set=True)
     # A prepared set's own fit now counts, and a prior or a first stage is framed like the clips.

@@ -50,6 +50,7 @@ class Release:
             "KEYPOINT_ZOO_FEATURE_CACHE": str(home / "features"),
             "KEYPOINT_ZOO_HOME": str(home / "zoo"),
             "OMP_NUM_THREADS": "1",
+            "PYTHONDONTWRITEBYTECODE": "",  # or each process would compile its libraries again
         }
         with self.log.open("w") as log:
             self.process = subprocess.Popen(

@@ -74,12 +74,19 @@ def load_package(project):
 
 
 def fine_tune(project):
-    if project.config in CORRECTED_MODELS:
+    if project.config in CORRECTED_MODELS or _ignored_num_landmarks(project):
         cfg = registry.load_config(f"{RUN}/config.json", FINE_TUNING)
     else:
         cfg = registry.load_config(project.config, project.options | FINE_TUNING)
     train(cfg, "runs/tuned")
     return apply_model("runs/tuned", project)
+
+
+def _ignored_num_landmarks(project):
+    """Before 0.8.0, a user's config could get another number, which a new run does not repeat."""
+    if not Path(project.config).is_file():
+        return False
+    return load(project)["points"].shape[1] != project.options["num_landmarks"]
 
 
 def resume(project):
