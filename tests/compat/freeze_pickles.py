@@ -21,6 +21,7 @@ RESULTS = {
         *("FrameNames", "ModelInfo", "Poses", "PredictionResult", "Preprocess", "PullResult"),
         *("PreprocessedImages", "PushResult", "SuspectLabel", "Tracks", "VerifyResult"),
         *("Encoding", "Landmarks", "Layers", "Motion", "Outputs", "PredictThresholds"),
+        *("Camera", "Prompt", "Subjects", "SubjectTrack"),
     )
 } | {
     "PossibleIdSwitch": ("PossibleIdSwitch", "DoubtfulMoment"),
@@ -33,7 +34,7 @@ MODULES = (
     *("zoo.inference.animate", "zoo.fewshot.fit", "zoo.fewshot.report", "zoo.fewshot.schedule"),
     *("zoo.models.export", "zoo.models.info", "zoo.models.pull", "zoo.models.verify"),
     *("zoo.models.preprocess", "zoo.hub.upload", "zoo.catalog.model_refs", "zoo.catalog.entry"),
-    "registry.thresholds",
+    *("registry.thresholds", "registry.subjects"),
 )
 
 

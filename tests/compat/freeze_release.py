@@ -75,6 +75,7 @@ RUNS = {
     "0.5.0": {"fomm": FOMM_RUN, "mmengine": [*LORENZ, *MMENGINE_KEYS]},
     "0.6.0": {"fomm": FOMM_RUN},
     "0.7.0": {"fomm": FOMM_RUN, "oblong": OBLONG, "low_precision": LOW_PRECISION},
+    "0.8.0": {"fomm": FOMM_RUN},
 }
 SMALL_FIT = ["image_size=32", "width=4", "train.amp=false", "train.iterations=100"]
 # version -> the options of its fit
@@ -84,6 +85,22 @@ FITS = {
     "0.5.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
     "0.6.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
     "0.7.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
+    "0.8.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
+}
+FRAMED_VERSIONS = ("0.8.0",)  # their runs record how frames were made, and their sets hold masks
+# run -> its training set
+FRAMED_RUNS = {
+    "region": {"root": "frames", "crop": (16, 8, 80, 48), "fit": "pad"},
+    "subject": {"root": "set"},
+}
+TINY_DETECTOR = {
+    "model": {
+        "type": "pipelines/detector",
+        "encoder": {"type": "encoders/light_unet", "num_landmarks": 3, "width": 4, "levels": 1},
+        "bottleneck": {"type": "bottlenecks/gaussian"},
+    },
+    "losses": {"concentration": {"type": "losses/concentration"}},
+    "train": {"iterations": 20, "batch_size": 2, "lr": 0.01, "panels_every": 0},
 }
 
 
@@ -194,6 +211,55 @@ def store_fit(checkout, version, out):
     return {"words": words, "points": points}
 
 
+def write_subject_frames():
+    """Write the folder ``frames``, of one animal before a static camera."""
+    import cv2
+    import numpy as np
+
+    Path("frames").mkdir()
+    for t in range(10):
+        image = np.full((80, 112, 3), 210, np.uint8)
+        cv2.ellipse(image, (22 + 7 * t, 30 + t), (10, 5), 10 * t, 0, 360, (0, 0, 160), -1)
+        cv2.imwrite(f"frames/{t}.png", image)
+
+
+def framed_points(ref, run):
+    """Return the points that a model of ``FRAMED_RUNS`` finds in the whole ``frames``."""
+    import zoo
+
+    return zoo.predict(ref, "frames", crop=run == "subject").xy.astype(float).round(3).tolist()
+
+
+def mask_areas():
+    """Return the sum of each mask in ``set``."""
+    import registry
+
+    frames = registry.build({"type": "datasets/frames", "root": "set", "image_size": 32})
+    return [float(frames.subject_mask(index).sum()) for index in range(len(frames))]
+
+
+def store_framed_runs(checkout, out):
+    """Store a prepared set with masks, and the runs of ``FRAMED_RUNS`` with their packages."""
+    from registry.training.runner import train
+
+    Path("framed").mkdir()
+    os.chdir("framed")
+    write_subject_frames()
+    settings = ["--size", 32, "--workers", 0, "--finder", "motion"]
+    run_command(checkout, "prepare", "video", "frames", "--out", "set", *settings)
+    expected = {"mask_areas": mask_areas()}
+    for run, arguments in FRAMED_RUNS.items():
+        dataset = {"type": "datasets/frames", "image_size": 32, **arguments}
+        train({**TINY_DETECTOR, "data": {"train": dataset}}, run)
+        run_command(checkout, "publish", run, "--license", "apache-2.0", "--hardware", "a CPU")
+        expected[run] = framed_points(run, run)
+        for file in [*Path(run).glob("*log*"), *Path(run).glob("*.png")]:
+            file.unlink()
+    shutil.make_archive(str(out / "framed"), "zip", ".")
+    os.chdir("..")
+    return expected
+
+
 def parameters(function):
     """Return the names of a function's parameters; ``*`` ends the positional ones."""
     found = inspect.signature(function).parameters.values()
@@ -279,6 +345,8 @@ def main(checkout, version):
     with tempfile.TemporaryDirectory() as temporary:
         os.chdir(temporary)
         frozen = {**surface(checkout), "landmarks": store_runs(checkout, version, out)}
+        if version in FRAMED_VERSIONS:
+            frozen["framed"] = store_framed_runs(checkout, out)
         if version in FITS:
             frozen["fit"] = store_fit(checkout, version, out)
         os.chdir(out)

@@ -177,7 +177,14 @@ def assert_weights(module, expected, leave_out=()):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("version", "name"),
-    [("0.6.0", "grouped"), ("0.7.0", "perceptual"), ("0.7.0", "tinted"), ("0.7.0", "shifted")],
+    [
+        ("0.6.0", "grouped"),
+        ("0.7.0", "perceptual"),
+        ("0.7.0", "tinted"),
+        ("0.7.0", "shifted"),
+        ("0.8.0", "grouped"),
+        ("0.8.0", "perceptual"),
+    ],
 )
 def test_a_stored_run_goes_on_as_in_its_release(configs, version, name):
     _, module, expected = resume_stored(version, name, configs)

@@ -23,7 +23,17 @@ import zoo.cli
 from registry._compat.configs import adapted_arguments, translate_component
 from registry.build import resolve
 from registry.typecheck import check_arguments, get_arguments
-from tests.compat.freeze_release import FITS, PACKAGES, images, landmarks, tracked_points
+from tests.compat.freeze_release import (
+    FITS,
+    FRAMED_RUNS,
+    FRAMED_VERSIONS,
+    PACKAGES,
+    framed_points,
+    images,
+    landmarks,
+    mask_areas,
+    tracked_points,
+)
 from tests.support import processes
 from tests.support.cases import sweep
 
@@ -138,6 +148,18 @@ def test_a_moved_folder_of_fit_is_found_finished(project):
     assert_same_points(tracked_points("fitted"), project["points"])
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("version", FRAMED_VERSIONS)
+def test_a_set_keeps_its_masks_and_a_model_its_framing(version, tmp_path, monkeypatch):
+    shutil.unpack_archive(RELEASES / version / "framed.zip", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    expected = frozen(version)["framed"]
+    assert mask_areas() == pytest.approx(expected["mask_areas"], rel=0.01)
+    for run in FRAMED_RUNS:
+        for ref in (run, f"{run}/package"):
+            assert_same_points(framed_points(ref, run), expected[run])
+
+
 @mainly_last_release
 def test_configs_keep_their_names_variables_and_components(version):
     configs = json.loads(gzip.decompress((RELEASES / version / "configs.json.gz").read_bytes()))
@@ -149,6 +171,7 @@ def test_configs_keep_their_names_variables_and_components(version):
         assert [key for key in stored if key not in cfg] == []
         if name not in shipped:
             assert registry.load_config(name)["num_landmarks"] == stored["num_landmarks"]
+        cfg.pop("optim_wrapper", None)  # it names a class of torch
         for node in components_in(cfg):
             if (text := json.dumps(node)) not in checked:
                 checked.add(text)
