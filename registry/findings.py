@@ -6,6 +6,7 @@ A check returns findings. Code decides by their ``code`` and ``values``, never b
 from __future__ import annotations
 
 import json
+import sys
 import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -114,6 +115,11 @@ def collect_findings() -> Iterator[list[Finding]]:
         yield findings
     finally:
         _collected.reset(token)
+
+
+def show(finding: Finding) -> None:
+    """Write a finding to stderr, which unlike a Python warning stops no program under -W error."""
+    sys.stderr.write(f"{format_line(finding)}\n")
 
 
 def warn(

@@ -6,12 +6,11 @@ A class may be older than the meaning that the library gives to one of its names
 from __future__ import annotations
 
 import inspect
-import sys
 from collections.abc import Callable
 from inspect import Parameter
 from typing import Any
 
-from registry.findings import Finding, warn
+from registry.findings import Finding, show
 
 _VAGUE_TYPES = ("Any", "object", "inspect._empty")
 # Many classes have a helper of such a name, so its parameter must show what it takes.
@@ -78,15 +77,14 @@ def call_optional(
     is_named = parameter.name.endswith(parameter_name)
     call = f"{type(part).__name__}.{name}({parameter.name})"
     if not _expects(parameter, argument, is_named, name in _EVERYDAY_NAMES):
-        skipped = Finding("method_skipped", _SKIPPED, method=call, expected=parameter_name)
-        sys.stderr.write(f"{skipped.line}\n")  # a Python warning would stop a run under -W error
+        show(Finding("method_skipped", _SKIPPED, method=call, expected=parameter_name))
         return None
     try:
         return method(argument)
     except tolerated as error:
         if is_named:
             raise
-        warn(Finding("method_failed", _FAILED, method=call, expected=parameter_name, error=error))
+        show(Finding("method_failed", _FAILED, method=call, expected=parameter_name, error=error))
         return None
 
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import pkgutil
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +21,7 @@ from registry._compat.built_in_bases import is_built_in
 from registry._compat.registered_classes import adapt_component
 from registry._compat.tables import COMPONENTS, LATER_COMPONENTS, LATER_DEFAULTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
-from registry.findings import Finding
+from registry.findings import Finding, show
 
 NAME_TAKEN = "your '{name}' replaces the built-in one, also in shipped configs. Rename yours."
 
@@ -150,7 +149,7 @@ class Role(Registry):  # type: ignore[misc]
             if module.__module__ != module_path and name in LATER_COMPONENTS:
                 importlib.import_module(module_path)  # later, it would find its name taken
                 force = force or is_built_in(self.get(name))
-                sys.stderr.write(f"{Finding('name_taken', NAME_TAKEN, name=name).line}\n")
+                show(Finding("name_taken", NAME_TAKEN, name=name))
             elif module.__module__ != module_path and name in self.built_in():
                 raise ConfigError(
                     f"'{name}' cannot be registered by {module.__module__}: it is {module_path}."

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from registry.composition.inferences import add_inferences, inference
-from registry.composition.misfit import get_node
+from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import walk
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.options import rescale_lr_schedule
@@ -145,6 +145,19 @@ def without_corrections(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Ma
     """
     for correction in CORRECTIONS:
         cfg = _undo(correction, cfg, stored)
+    return cfg
+
+
+def config_for_weights(cfg: Mapping[str, Any], model: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return ``cfg`` without its correction, if it starts from a ``model`` that precedes that."""
+    for correction in CORRECTIONS:
+        undone = _undo(correction, cfg, {**cfg, "model": model})
+        parts = find_parts(model).items()
+        if undone is not cfg and all(_get(undone, f"{k}.type") == v["type"] for k, v in parts):
+            former = read_config(UNCORRECTED_DIR / f"{correction.configs[0]}.py", {})
+            restored = dict(_undo(correction, cfg, former), model=undone["model"])
+            add_inferences(restored, [inference("init_uncorrected", "model")])
+            return restored
     return cfg
 
 

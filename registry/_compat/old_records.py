@@ -16,7 +16,7 @@ from typing import Any
 from registry.build import build
 from registry.composition.inferences import INFERRED_KEY, Inference, get_inferences, get_notes
 from registry.config.input_size import get_image_size, is_size_left_to_data
-from registry.data.record_framing import measure_size
+from registry.data.record_framing import measure_size, record_framing
 from registry.framing import (
     FRAMING_KEY,
     Framing,
@@ -71,9 +71,8 @@ def read_run(state: Mapping[str, Any], folder: Path) -> dict[str, Any]:
 
 def read_framing(cfg: Mapping[str, Any], state: Mapping[str, Any], folder: Path | None) -> Framing:
     """Return how a run's frames were made: by its checkpoint, or else by its config and data."""
-    if FRAMING_KEY in state:  # 0.8.0 took any fit and crop of a user's dataset for ours
-        others = {k: v for k, v in state[FRAMING_KEY].items() if k not in ("fit", "crop")}
-        return others | stated_options(state[FRAMING_KEY])
+    if FRAMING_KEY in state:
+        return _correct_framing(state[FRAMING_KEY], cfg)
     record = stated_framing(cfg)
     node = cfg.get("data", {}).get("train")
     frames = unwrap_node(node)
@@ -95,6 +94,16 @@ def read_framing(cfg: Mapping[str, Any], state: Mapping[str, Any], folder: Path 
             if "optimizer" in state and PRECISION_KEY not in state:
                 record["image_size"] = None
             record |= measure_size(build(node, "data.train", "datasets"))
+    return record
+
+
+def _correct_framing(stored: Framing, cfg: Mapping[str, Any]) -> Framing:
+    """Mend a record of 0.8.0, which took a user's dataset at its word and before its transforms."""
+    record = {k: v for k, v in stored.items() if k not in ("fit", "crop")} | stated_options(stored)
+    with suppress(Exception):  # the data may be gone
+        if cfg["data"]["transforms"] and stored["image_size"] != get_image_size(cfg):
+            dataset = build(cfg["data"]["train"], "data.train", "datasets")
+            record["image_size"] = record_framing(cfg, dataset)["image_size"]
     return record
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from registry._compat import former_recipe, tables
 from registry._compat.built_in_bases import built_in_names
 from registry._compat.configs import translate_config, with_stored_losses
-from registry._compat.corrected_recipes import without_corrections
+from registry._compat.corrected_recipes import config_for_weights, without_corrections
 from registry._compat.old_records import read_inferences
 from registry._compat.stored_sizes import find_arguments, with_stored_sizes
 from registry._compat.stored_skeleton import with_stored_skeleton
@@ -80,11 +80,7 @@ def with_trained_arguments(cfg: Config, key: str, trained: Any) -> Config:
     This concerns values that the user did not write, and that releases have chosen differently.
     """
     if key == "model" and trained:
-        former = without_corrections(cfg, {**cfg, "model": trained})
-        parts = find_parts(trained).items()
-        if former is not cfg and all(get_node(former, f"{k}.type") == v["type"] for k, v in parts):
-            cfg = {**cfg, "model": former["model"]}
-            add_inferences(cfg, [inference("init_uncorrected", key)])
+        cfg = config_for_weights(cfg, trained)
     unwritten = find_arguments(cfg, "dropped") | {r["key"] for r in read_inferences(cfg, "value")}
     for path, source in find_parts(trained, key).items():
         if get_node(cfg, f"{path}.type") != source["type"]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 import torch
@@ -49,7 +50,8 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
         stated = {"image_size": get_image_size(cfg)}
         if size != stated:  # a transform may bring the images to that size
             transforms = build(list(cfg["data"].get("transforms", ())), "", "transforms")
-            size = stated if measure_size(dataset, transforms) == stated else size
+            with suppress(Exception):  # the trial step reports a transform that fails
+                size = stated if measure_size(dataset, transforms) == stated else size
         record |= size
     return record
 
@@ -77,7 +79,8 @@ def match_prior_to_frames(cfg: Mapping[str, Any], datasets: LazyDatasets) -> Non
 
 def measure_size(dataset: Any, transforms: Sequence[Any] = ()) -> Framing:
     """Return the ``image_size`` of a dataset's first item; nothing if that has no image."""
-    batch = to_batch(collate([sample_fixed(dataset, 0)]), torch.device("cpu"), transforms)
+    item = {**sample_fixed(dataset, 0), "seed": 0}
+    batch = to_batch(collate([item, item]), torch.device("cpu"), transforms)
     images = batch.driving if batch.frames is None else batch.frames
     if images is None:
         return {}

@@ -54,9 +54,9 @@ class ImageDataset(Dataset, Protocol):
     Attributes:
         random_target: whether the target depends on ``rng`` as well as on the index.
         prepare: optional method of ``data.train``, called once before the first step with the
-            :class:`registry.data.loader.RunCache`, for what takes long to compute. A method that
-            takes something else, or that its class calls, is left alone. One that takes
-            ``cache: RunCache`` is always called.
+            :class:`registry.data.loader.RunCache`, for what takes long to compute. Name its
+            parameter ``cache``, or annotate it; a method that seems to take something else is
+            skipped with a warning.
     """
 
     random_target: bool = False

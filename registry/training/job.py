@@ -28,10 +28,10 @@ from registry.evaluation.evaluator import applicable_metrics, build_metrics, eva
 from registry.evaluation.rows import name_scores
 from registry.field_checks import check_metrics
 from registry.findings import Finding
-from registry.framing import FRAMING_KEY
+from registry.framing import FRAMING_KEY, stated_options
 from registry.initialization import LoadedTensors
 from registry.io import checkpoint, provenance
-from registry.io.run_record import RECORD_KEY, RunRecord, read_run_record
+from registry.io.run_record import RECORD_KEY, RunRecord, read_framing, read_run_record
 from registry.io.start_weights import Weights, with_start
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
@@ -143,6 +143,8 @@ class Job:
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         self.framing = record_framing(cfg, self.datasets("train"))
+        if self.state is not None and FRAMING_KEY in self.state:
+            self.framing = stated_options(read_framing(cfg, self.state)) | self.framing
         self.record.finders = list_finders(self.datasets("train"))
         match_prior_to_frames(cfg, self.datasets)
         self.datasets("val")

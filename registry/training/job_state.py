@@ -74,7 +74,8 @@ def save_record(job: Job) -> None:
         hardware = describe_hardware(name, torch.get_num_threads(), get_dist_info()[1])
         record.hardware = list(dict.fromkeys([*record.hardware, hardware]))
     rows = [finding.to_dict() for finding in job.findings]
-    record.findings = [*record.findings, *(row for row in rows if row not in record.findings)]
+    codes = {row["code"] for row in rows}  # a resumed run does not repeat every check
+    record.findings = [*(row for row in record.findings if row.get("code") not in codes), *rows]
     record.save(job.work_dir)
 
 

@@ -24,7 +24,7 @@ from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError
-from registry.findings import Finding
+from registry.findings import Finding, as_finding
 from registry.io import atomic, provenance
 from registry.io.start_weights import copy_start
 from registry.runtime.device import select_device, use_device
@@ -224,8 +224,8 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     stage.datasets = None  # so that they are freed with the job
     if resume is None:
         job.record.config = stage.name
-    job.warnings = stage.warnings
-    stage.messages += job.warnings
+    job.warnings = list(map(str, stage.warnings))
+    stage.messages += [as_finding(note, "trial_step") for note in stage.warnings]
     differences = find_differences(job.framing, job.datasets)
     for note in (*differences, *job.init_notes, *describe_trained_losses(job.module)):
         stage.say(note)

@@ -40,6 +40,7 @@ class StepCounter(nn.Module):
         self.done = count.clone()  # the backward pass may need the value that forward saw
         try:
             result = super().__call__(*args, **kwargs)
+            self._notice_changes(is_addition=True)
             count.copy_(self.done)
         finally:
             self.done = count
@@ -50,19 +51,21 @@ class StepCounter(nn.Module):
         return result
 
     def __setattr__(self, name: str, value: Any) -> None:
+        is_in_place = name == "done" and value is getattr(self, name, None)  # as after +=
         super().__setattr__(name, value)
         if name == "done":
-            self._notice_changes()
+            self._notice_changes(is_addition=is_in_place)
 
-    def _notice_changes(self) -> None:
+    def _notice_changes(self, is_addition: bool = False) -> None:
         if self._last_count is None or self._is_manual:
             return
         change = int(self.done) - self._last_count
         self._last_count += change
-        if change > 0:
+        if change == 1 or (is_addition and change > 0):
             self._is_manual = True
             self.done.sub_(self._num_added)
-        self._num_added = max(self._num_added + change, 0)
+        elif change < 0:  # any other change only sets the count
+            self._num_added = max(self._num_added + change, 0)
 
     def _load_from_state_dict(self, *args: Any, **kwargs: Any) -> None:
         super()._load_from_state_dict(*args, **kwargs)

@@ -75,11 +75,11 @@ def test_a_registered_name_that_has_become_built_in_is_the_users(register, capsy
 def test_an_index_keeps_an_entry_that_has_become_built_in(tmp_path, monkeypatch):
     monkeypatch.setattr(index, "_registered", {})
     shipped = json.loads((ROOT / "zoo/index.json").read_text("utf-8"))
-    [row] = [row for row in shipped["entries"] if row["name"] == "imm-photos"]
-    keys = ("name", "task", "architecture", "dataset", "weights")
+    row = shipped["entries"]["imm-photos"]
+    keys = ("task", "architecture", "dataset")
     own = {key: row[key] for key in keys} | {"summary": "Mine."}
     header = {key: value for key, value in shipped.items() if key.startswith("format")}
-    (tmp_path / "index.json").write_text(json.dumps({**header, "entries": [own]}))
+    (tmp_path / "index.json").write_text(json.dumps({**header, "entries": {"imm-photos": own}}))
     zoo.register_index(tmp_path / "index.json")
     assert index.find("imm-photos").summary == "Mine."
 

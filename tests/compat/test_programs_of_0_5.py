@@ -200,9 +200,9 @@ def test_a_hook_is_called_although_its_class_calls_it_too():
     assert prepare(source).calls == (1,)
 
 
-def test_a_prepare_that_fails_is_an_error_only_if_it_asks_for_the_cache():
-    with pytest.warns(UserWarning, match=r"Own.prepare\(run\).*rename it"):
-        prepare("def prepare(self, run): return run / 255")
+def test_a_prepare_that_fails_is_an_error_only_if_it_asks_for_the_cache(capsys):
+    prepare("def prepare(self, run): return run / 255")
+    assert "Own.prepare(run) was called" in capsys.readouterr().err
     with pytest.raises(TypeError):
         prepare("def prepare(self, cache): return cache / 255")
 

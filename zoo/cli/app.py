@@ -66,12 +66,12 @@ exit status:
 
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
-# These compute next to nothing, or time the variants that the user chooses.
 # Findings import mmengine, which the quick commands must not wait for.
 COMMANDS_WITH_FINDINGS = (
     "animate", "annotate", "check-data", "distill", "edit", "evaluate", "fit", "predict", "prepare",
     "train",
 )  # fmt: skip
+# These compute next to nothing, or time the variants that the user chooses.
 COMMANDS_WITHOUT_THREADS = (
     "list",
     "info",

@@ -126,10 +126,11 @@ def _choose_split(datasets: LazyDatasets) -> str | None:
 
 def _shows_photographs(dataset: Any) -> bool:
     """Return whether consecutive items are unrelated images, rather than frames of a video."""
-    counts = sample_cuts(
-        lambda i: np.asarray(sample_fixed(dataset, i)["target"]), range(len(dataset))
-    )
-    return are_photographs(*counts)
+
+    def read(index: int) -> Any:
+        return np.asarray(sample_fixed(dataset, index)["target"]).clip(0, 255).astype(np.uint8)
+
+    return are_photographs(*sample_cuts(read, range(len(dataset))))
 
 
 class _FrameGroups:

@@ -17,7 +17,9 @@ from components.data.media.images import read_image
 from components.ops.stats.calibration import TOLERANCE, UNCALIBRATED, fit_calibration
 from components.pipelines.ensemble import Ensemble
 from registry.build import build_model
+from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config import init_from
+from registry.config.init_from import flatten
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, collate, to_batch
@@ -77,9 +79,9 @@ def train_recipe(
     with training_context(work_dir, launcher, device):
         provenance.check_owner(work_dir, "train", "--work-dir")
         # The record says from what the run was calibrated, which its config.json no longer does.
-        is_finished = find_resume_checkpoint(work_dir, resume) and cfg in (
-            provenance.read_record(work_dir).get("recipe"),
-            load_config(work_dir / "config.json"),
+        is_finished = find_resume_checkpoint(work_dir, resume) and _settings(cfg) in (
+            _settings(provenance.read_record(work_dir).get("recipe") or {}),
+            _settings(load_config(work_dir / "config.json")),
         )
         if not is_finished:
             train_init_stages(_try_recipe(cfg, work_dir), launcher, initial_weights)
@@ -92,6 +94,10 @@ def train_recipe(
                 _assemble(deepcopy(cfg), pixel_run, work_dir, name)
                 provenance.update_record(work_dir, recipe=cfg)
             return _score(work_dir)
+
+
+def _settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    return {k: v for k, v in flatten(cfg) if not k.endswith((NOTES_KEY, INFERRED_KEY))}
 
 
 def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path, name: str | None = None) -> None:

@@ -39,3 +39,10 @@ def test_a_class_that_counts_in_another_method_is_left_alone():
     counter(1)
     counter.advance()
     assert counter.done == 1
+
+
+def test_a_count_that_is_set_goes_on_from_there():
+    counter = Ramp()
+    counter(1)
+    counter.done.fill_(100)
+    assert [int(counter(1)) for _ in range(2)] == [100, 101]
