@@ -74,6 +74,8 @@ def test_the_arguments_of_a_users_dataset_do_not_frame_new_images(earlier, later
     project = projects.with_own_dataset(write_project(DETECTOR), dataset)
     project = apply_change(project, QUIET)
     expected = earlier.call(run_stage, apply_trained_network, project)
+    if dataset == "four margins as crop":  # nothing tells these from a crop that was recorded
+        expected = earlier.call(run_stage, load, project)
     assert not list(iter_differences(later.call(run_stage, load, project), expected))
 
 
