@@ -12,7 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.motion.windows import draw_mask, mask_box
+from components.data.motion.windows import box_centers, draw_mask, mask_box
 from components.data.subjects.keyframes import Keyframe
 from registry.subjects import Box, Mask, Prompt
 from registry.type_aliases import Array
@@ -45,18 +45,19 @@ def follow_subject(
     if first is None:
         return
     for onward in (keyframes[anchor + 1 :], keyframes[:anchor][::-1]):
-        last = first
+        last = expected = _box(first)
         last_number = keyframes[anchor].number
         step = 1
         is_lost = False
         for keyframe in onward:
             if is_lost and abs(keyframe.number - last_number) > patience:
                 break
-            mask = _find_near(segmenter, keyframe, _box(last), step, is_lost)
+            mask = _find_near(segmenter, keyframe, expected, step, is_lost)
             yield keyframe.number, mask
             is_lost = mask is None
             if mask is not None:  # otherwise the memory keeps its last sights of the subject
-                last = mask
+                expected = _extrapolate(last, _box(mask))
+                last = _box(mask)
                 last_number = keyframe.number
                 step += 1
 
@@ -92,6 +93,12 @@ def _find_near(
 
 def _box(mask: Mask) -> Box:
     return mask_box(mask.pixels, mask.window) or mask.window
+
+
+def _extrapolate(earlier: Box, box: Box) -> Box:
+    """Return a box that is stretched to where the subject goes if it keeps its speed."""
+    shift = box_centers(box) - box_centers(earlier)
+    return tuple(np.add(box, [*shift.clip(max=0), *np.abs(shift)]).tolist())
 
 
 def _widen(box: Box, margin: float, keyframe: Keyframe) -> Box:

@@ -11,8 +11,8 @@ from components.data.motion.windows import box_centers, mask_box, move_window, s
 from components.data.subjects.keyframes import Keyframe
 from registry.subjects import Box, Candidate, Mask, Prompt
 
-NUM_FRAMES = 4  # of a shot, on which the detector runs
-NUM_CUE_FRAMES = 8
+NUM_FRAMES = 3  # of a shot, on which the detector runs
+NUM_CUE_FRAMES = 9  # these include the detector's
 MAX_CANDIDATES = 8
 SURE_CONFIDENCE = 0.9
 CONFIDENCE_POWER = 4  # DETR gives 0.8 to much that is nothing

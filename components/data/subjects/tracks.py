@@ -18,6 +18,7 @@ from registry.type_aliases import Array
 MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
 MIN_TRACK_SECONDS = 0.3
 MAX_LEAP = 1.5  # of a subject's length, from one sighting to the next
+BORDER_SHARE = 0.02  # of the frame's shorter side
 MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes
 MAX_JUMP_SHARE = 0.3  # of the keyframes
 MAY_DIFFER = (
@@ -54,7 +55,8 @@ def link_masks(
     else:
         parts = np.searchsorted(sorted({*footage.camera.cuts, *starts}), seen, side="right")
         ends = (np.diff(seen) > MAX_GAP_SECONDS * footage.fps + 1) | (np.diff(parts) > 0)
-        ends |= (np.diff(seen) > 1) & _find_leaps(boxes[seen])
+        may_differ = _find_leaps(boxes[seen]) | _is_at_border(boxes[seen[:-1]], footage)
+        ends |= (np.diff(seen) > 1) & may_differ
         min_frames = min(MIN_TRACK_SECONDS * footage.fps, footage.num_frames)
     runs = [slice(run[0], run[-1] + 1) for run in np.split(seen, np.flatnonzero(ends) + 1)]
     return [
@@ -96,6 +98,13 @@ def jumps_often(masks: Sequence[Mask | None]) -> bool:
     areas = [mask.pixels.mean() * mask.window[2] * mask.window[3] for mask in masks if mask]
     jumps = [max(pair) > MAX_SIZE_JUMP * min(pair) for pair in pairwise(areas)]
     return sum(jumps) > MAX_JUMP_SHARE * len(jumps)
+
+
+def _is_at_border(boxes: Array, footage: Footage) -> Array:
+    """Return for each of boxes (N, 4) whether its subject may be leaving the picture."""
+    size = footage.small.scale * np.array(footage.samples.shape[2:0:-1])
+    margins = np.hstack((boxes[:, :2], size - boxes[:, :2] - boxes[:, 2:]))
+    return np.asarray(margins.min(axis=1) < BORDER_SHARE * size.min())
 
 
 def _find_leaps(boxes: Array) -> Array:
