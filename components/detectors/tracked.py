@@ -181,7 +181,7 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
     doubt = ""
     for subject, by_frame in sorted(search.masks.items()):
         key_masks = [by_frame.get(keyframe.number) for keyframe in keyframes]
-        masks = propagate_masks(footage, keyframes, key_masks)
+        masks = propagate_masks(footage, keyframes, key_masks, is_fine=True)
         tracks += link_masks(masks, footage, subject, search.restarts)
         if not footage.camera.takes_photographs and jumps_often(key_masks):
             doubt = "its outline often jumps in size"

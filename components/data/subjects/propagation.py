@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice, pairwise
+from typing import Any
 
 import cv2
 import numpy as np
@@ -27,13 +28,21 @@ from registry.type_aliases import Array
 
 VIEW_SIZE = 192  # pixels of the square around the subject, in which the flow is estimated
 VIEW_SCALE = 1.4  # its side, in lengths of the subject
+FINE_PATCH_STRIDE = 4  # pixels
+FINE_LEVEL = 0.45  # of a blurred mask; at a half, its thin parts would vanish
 MAX_MISMATCH = 12.0  # grey levels; a mask counts less where its image has changed by more
 
 
 def propagate_masks(
-    footage: Footage, keyframes: Sequence[Keyframe], masks: Sequence[Mask | None]
+    footage: Footage,
+    keyframes: Sequence[Keyframe],
+    masks: Sequence[Mask | None],
+    is_fine: bool = False,
 ) -> list[Mask | None]:
-    """Return a mask for each frame of a recording; None beside a keyframe that has none."""
+    """Return a mask for each frame of a recording; None beside a keyframe that has none.
+
+    With ``is_fine``, the flow has twice the resolution, which masks with thin legs need.
+    """
     result: list[Mask | None] = [None] * footage.num_frames
     for keyframe, mask in zip(keyframes, masks):
         result[keyframe.number] = mask
@@ -47,7 +56,7 @@ def propagate_masks(
         last = segment[-1]
         first_mask, last_mask = result[before.number], result[after.number]
         if first_mask and last_mask and len(segment) > 2 and not is_leap(first_mask, last_mask):
-            between = _fill_segment(segment, before.size, first_mask, last_mask)
+            between = _fill_segment(segment, before.size, first_mask, last_mask, is_fine)
             result[before.number + 1 : before.number + 1 + len(between)] = between
     next(images, None)  # which ends the progress bar
     return result
@@ -59,7 +68,7 @@ def _iter_gray(frames: Iterator[Array]) -> Iterator[Array]:
 
 
 def _fill_segment(
-    images: Sequence[Array], size: tuple[int, int], first: Mask, last: Mask
+    images: Sequence[Array], size: tuple[int, int], first: Mask, last: Mask, is_fine: bool = False
 ) -> list[Mask | None]:
     """Return the masks of all but the first and the last of some gray images.
 
@@ -67,16 +76,25 @@ def _fill_segment(
     """
     windows = np.linspace(_view_window(first), _view_window(last), len(images))
     views = [_cut_view(image, size, window) for image, window in zip(images, windows)]
-    forward = list(_carry(first, windows[0], views[:-1]))
-    backward = list(_carry(last, windows[-1], views[:0:-1]))[::-1]
+    flow = _fine_flow if is_fine else dense_flow
+    forward = list(_carry(first, windows[0], views[:-1], flow))
+    backward = list(_carry(last, windows[-1], views[:0:-1], flow))[::-1]
     masks: list[Mask | None] = []
     for t, (earlier, later) in enumerate(zip(forward, backward), 1):
         progress = t / (len(images) - 1)
         weights = (1 - progress) * earlier[1], progress * later[1]
         blend = (weights[0] * earlier[0] + weights[1] * later[0]) / (weights[0] + weights[1])
-        pixels = blend > 0.5
+        pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL if is_fine else blend > 0.5
         masks.append(Mask(pixels, tuple(windows[t].tolist())) if pixels.any() else None)
     return masks
+
+
+def _fine_flow(first: Array, second: Array) -> Array:
+    estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
+    estimator.setFinestScale(0)
+    estimator.setPatchStride(FINE_PATCH_STRIDE)
+    estimator.setVariationalRefinementIterations(0)  # it smooths a leg's motion away
+    return np.asarray(estimator.calc(first, second, None))
 
 
 def _view_window(mask: Mask) -> Array:
@@ -93,13 +111,15 @@ def _cut_view(image: Array, size: tuple[int, int], window: Array) -> Array:
     return cv2.warpAffine(image, affine[:2], (VIEW_SIZE,) * 2, flags=flags, borderMode=border)
 
 
-def _carry(mask: Mask, window: Array, views: Sequence[Array]) -> Iterator[tuple[Array, Array]]:
+def _carry(
+    mask: Mask, window: Array, views: Sequence[Array], flow: Callable[[Array, Array], Array]
+) -> Iterator[tuple[Array, Array]]:
     """Yield the mask of the first view in each later one, and how well each pixel has followed."""
     soft = move_window(mask.pixels, mask.window, window.tolist(), (VIEW_SIZE, VIEW_SIZE))
     carried = np.stack((soft, views[0].astype(np.float32)))
     grid = pixel_grid(soft.shape)
     for previous, view in pairwise(views):
-        origins = grid + dense_flow(view, previous)
+        origins = grid + flow(view, previous)
         normalized = torch.from_numpy((2 * origins + 1) / VIEW_SIZE - 1)
         carried = warp(torch.from_numpy(carried)[None], normalized[None], "border")[0].numpy()
         mismatch = cv2.blur(np.abs(carried[1] - view), (5, 5))
