@@ -4,8 +4,8 @@ Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and
 Images and Videos, ECCV 2020, which needs a static camera. This is factorized_subject.py, which says
 how it differs, for crops that follow their subject.
 Expects data/video: keypoint-zoo prepare video my.mp4 makes it, and the camera may move. That set's
-masks teach the model's. With a static camera, only what moves counts as the subject, unless you
-prepare with --finder features. For its loss, it downloads ResNet-18 once (47 MB, Apache-2.0).
+masks teach the model's. With the finder motion, only what moves counts as the subject, unless you
+prepare with --subject X,Y. For its loss, it downloads ResNet-18 once (47 MB, Apache-2.0).
 To draw at the size of your picture: keypoint-zoo edit, swap and animate, each with --crop.
 Other prepared clips in data/other_video are reconstructed from their first frames and scored by
 PSNR; without them, nothing is scored. Hardware: one CPU core for under ten minutes.

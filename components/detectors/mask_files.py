@@ -11,7 +11,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from components.data.media.files import list_images
+from components.data.media.frame_iterators import list_images
 from components.data.subjects.footage import Footage
 from components.data.subjects.tracks import describe_missing, link_masks
 from registry.roles import DETECTORS
@@ -90,7 +90,7 @@ def _match_frames(folder: Path, footage: Footage) -> dict[int, Path]:
     files = [file for file in list_images(folder) if file.suffix.lower() == ".png"]
     if not files:
         raise ValueError(f"'{folder}' has no PNG file, and no folder named as the recording.")
-    images = list_images(footage.path) if footage.path and footage.path.is_dir() else []
+    images = list_images(footage.path) if footage.path else []
     frames = {name: t for t, image in enumerate(images) for name in (image.stem, image.name)}
     if all(file.stem in frames for file in files):
         return {frames[file.stem]: file for file in files}

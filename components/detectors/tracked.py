@@ -105,7 +105,8 @@ class Tracked:
             return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
         survey = Survey(self._detector, self._suggest)
-        if length < LARGE_LENGTH and not survey.knows_subject(keyframes):
+        is_settled = static and not static.doubt and (length < LARGE_LENGTH or not static.tracks)
+        if is_settled and not survey.knows_subject(keyframes):
             return self._find_without_labels(footage, static)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
             search = ShotSearch(footage, survey, self._segmenter, progress.update)

@@ -19,7 +19,7 @@ from registry.type_aliases import Array
 
 NUM_CAMERA_FRAMES = 7
 PREPARE_HINT = (
-    "Run `keypoint-zoo prepare video RECORDING --finder features --out FOLDER`, which draws the "
+    "Run `keypoint-zoo prepare video RECORDING --out FOLDER`, which draws the "
     "subject's masks, and train on that folder."
 )
 

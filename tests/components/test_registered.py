@@ -16,6 +16,7 @@ import registry
 from registry import ROLES, ConfigError
 from registry.contract import Encoding, need
 from registry.testing.checks import find_style_problems
+from registry.testing.instance_checks import NUM_FINDER_FRAMES
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers.bbc_pose import bbc_pose
@@ -53,6 +54,9 @@ def files(folder, tmp_path, monkeypatch):
 
 
 def write_files():
+    Path("masks").mkdir()
+    for n in range(NUM_FINDER_FRAMES):
+        cv2.imwrite(f"masks/{n}.png", np.eye(48, 96, dtype=np.uint8))
     Path("frames/walk").mkdir(parents=True)
     for n in range(3):
         cv2.imwrite(f"frames/walk/{n}.png", np.full((20, 24, 3), 40 * n, np.uint8))

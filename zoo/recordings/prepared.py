@@ -10,6 +10,7 @@ import numpy as np
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions, parse_regions
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
+from components.data.media.frame_iterators import list_images
 from components.data.media.images import image_size
 from components.data.media.resize import fit_affine
 from components.data.sources.instance_crops import INSTANCE_CLIPS
@@ -21,7 +22,7 @@ from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
 from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
-from zoo.recordings.recording import Recording, list_images, video_size
+from zoo.recordings.recording import Recording, video_size
 
 
 class PreparedRecording(Recording):

@@ -18,7 +18,8 @@ from numpy.typing import NDArray
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions
 from components.data.media.downscale import MIN_PIXELS, iter_downscaled
-from components.data.media.files import VIDEO_SUFFIXES, is_heif, is_image, natural_sort_key
+from components.data.media.files import VIDEO_SUFFIXES, is_heif, is_image
+from components.data.media.frame_iterators import list_images
 from components.data.media.images import read_frame, read_image
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
@@ -362,11 +363,6 @@ def recording_name(path: Path) -> str:
         if path.is_file() or (path.suffix.lower() in VIDEO_SUFFIXES and not path.is_dir())
         else path.name
     )
-
-
-def list_images(folder: Path) -> list[Path]:
-    """Return the image files of a folder, in natural order."""
-    return sorted(filter(is_image, folder.iterdir()), key=natural_sort_key)
 
 
 def video_size(reader: VideoReader) -> tuple[int, int]:

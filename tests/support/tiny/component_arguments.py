@@ -270,7 +270,9 @@ EXAMPLES = {
     "detectors/drawn_face": {},
     "detectors/auto": {},
     "detectors/features": dict(name="test_vit", weights="random", layers=(1,)),
+    "detectors/mask_files": dict(folder="masks"),
     "detectors/motion": {},
+    "detectors/tracked": {},
     "detectors/sam2": dict(name="test_vit", weights="random", layers=(1,), interval=1.0),
     "pipelines/ensemble": ENSEMBLE,
     "pipelines/finetuning": dict(

@@ -1,0 +1,285 @@
+"""The default finder on generated footage, with stand-ins for its networks that know colours."""
+
+import contextlib
+import json
+
+import cv2
+import numpy as np
+import pytest
+from PIL import Image
+
+import registry
+import zoo
+from components.data.motion.windows import box_centers, draw_mask
+from components.data.store.reader import FrameStore
+from components.data.subjects.find import find_subjects
+from components.data.subjects.footage import Footage
+from components.data.subjects.selection import divide_selection, parse_selection
+from components.detectors.features import Features
+from components.detectors.mask_files import MaskFiles
+from components.detectors.motion import Motion
+from components.detectors.sam2 import SAM2_TINY
+from components.detectors.tracked import DETR, Tracked
+from components.layers.pretrained.object_detector import Detection
+from tests.support.pretrained import hub_file_or_skip
+from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
+from tests.support.tiny.recordings import floor
+from zoo.cli import main
+
+SIZE = (240, 120)
+FPS = 12.0
+LABELS = {RED: "dog", BLUE: "person"}
+WHOLE = (0, 0, *SIZE)
+
+
+def scene(*bodies, length=8, pan=4):
+    """Return frames with discs, each a colour, a radius and a function of time that gives x."""
+    world = floor(SIZE[0] + pan * length, SIZE[1])
+    frames = [world[:, pan * t : pan * t + SIZE[0]].copy() for t in range(length)]
+    for t, frame in enumerate(frames):
+        for colour, radius, path in bodies:
+            if path(t) is not None:
+                cv2.circle(frame, (path(t), 60), radius, colour, -1)
+    return frames
+
+
+def pixels_of(image, colour):
+    return np.abs(image.astype(int) - colour).max(axis=-1) < 50
+
+
+class ColourDetector:
+    def detect(self, image, window):
+        found = []
+        for colour, label in LABELS.items():
+            rows = cv2.connectedComponentsWithStats(pixels_of(image, colour).astype(np.uint8))[2]
+            found += [
+                Detection(tuple(r[:4]), label, 1.0, 1.0) for r in rows[1:].tolist() if r[4] > 50
+            ]
+        return found
+
+
+class ColourSegmenter:
+    def start(self, image, corners, points):
+        x, y = (np.mean(points or corners, axis=0) * image.shape[1::-1]).astype(int)
+        self.colour = image[y, x]
+        return self.follow(image, 0)
+
+    def follow(self, image, step):
+        return cv2.resize(np.where(pixels_of(image, self.colour), 9.0, -9.0), (64, 64))
+
+
+@pytest.fixture
+def stand_ins(monkeypatch):
+    monkeypatch.setattr(Tracked, "_has_weights", True)
+    monkeypatch.setattr(Tracked, "_detector", ColourDetector())
+    monkeypatch.setattr(Tracked, "_segmenter", ColourSegmenter())
+    monkeypatch.setattr(Features, "_backbone", ColourBackbone())
+
+
+def find(frames, subject=None, finder=None):
+    footage = Footage(lambda: frames, FPS, prompt=parse_selection(subject))
+    with contextlib.closing(footage):
+        return find_subjects(finder or Tracked(), footage)
+
+
+def worst_iou(track, frames, colour):
+    drawn = np.stack([draw_mask(mask, WHOLE, SIZE) for mask in track.masks])
+    truth = np.stack([pixels_of(frames[t], colour) for t in track.frames])
+    return ((drawn & truth).sum(axis=(1, 2)) / (drawn | truth).sum(axis=(1, 2))).min()
+
+
+def codes(found):
+    return {getattr(note, "code", "") for note in found.notes}
+
+
+DOG = RED, 24, lambda t: 70 + 2 * t
+OWNER = BLUE, 16, lambda t: 190 - t
+
+
+@pytest.mark.parametrize(
+    ("subject", "colours"),
+    [
+        (None, [RED]),
+        ("2", [BLUE]),
+        ("all", [RED, BLUE]),
+        ("190,60", [BLUE]),
+        ("190,60;70,60", [BLUE, RED]),
+        ("190,60;168,44,32,32@6", [BLUE]),
+        ("2=190,60;1=82,60@6", [RED, BLUE]),
+    ],
+)
+def test_the_chosen_subjects_are_taken(stand_ins, subject, colours):
+    frames = scene(DOG, OWNER)
+    found = find(frames, subject)
+    assert not found.doubt
+    for track, colour in zip(found.tracks, colours, strict=True):
+        assert track.frames == range(len(frames))
+        assert worst_iou(track, frames, colour) > 0.8
+
+
+@pytest.mark.parametrize(
+    ("subject", "message"),
+    [
+        ("3", "no subject 3; found: 1, 2"),
+        ("0", "numbered from 1"),
+        ("0.5,0.4", "fractions"),
+        ("2;70,60", "not both"),
+        ("70,60;70,60@99", "last frame is 7"),
+        ("70,60;700,60@3", "outside the frame"),
+    ],
+)
+def test_a_slip_is_named(stand_ins, subject, message):
+    with pytest.raises(ValueError, match=message):
+        find(scene(DOG, OWNER), subject)
+
+
+def test_each_recording_gets_its_own_subject(tmp_path):
+    paths = [tmp_path / name for name in ("a.mp4", "b.mp4", "c.mp4")]
+    first, second, third = divide_selection("a.mp4:5,6@2;b:2;all", paths)
+    assert [(prompt.center, prompt.frame) for prompt in first.all_prompts] == [((5, 6), 2)]
+    assert (second.numbers, second.takes_all, third.takes_all) == ((2,), False, True)
+    with pytest.raises(ValueError, match="no recordings are called 'd'"):
+        divide_selection("d:5,6", paths)
+
+
+def test_a_subject_that_the_detector_does_not_know_is_found_by_the_cues(stand_ins):
+    green = 20, 220, 30
+    frames = scene((green, 24, DOG[2]))
+    [track] = find(frames).tracks
+    assert worst_iou(track, frames, green) > 0.8
+
+
+@pytest.mark.slow
+def test_a_track_does_not_pass_to_a_twin(stand_ins):
+    frames = scene((RED, 24, lambda t: 170 + 6 * t), (RED, 14, lambda t: 30), length=40)
+    [track] = find(frames, "170,60").tracks
+    assert box_centers(track.boxes)[:, 0].min() > 160
+    found = find(frames)
+    assert [set(each.boxes[:, 0] > 100) for each in found.tracks] == [{True}, {False}]
+    assert "subject_may_differ" in codes(found)
+
+
+@pytest.mark.parametrize("finder", [Tracked, Features])
+def test_frames_in_which_the_subject_is_hidden_are_listed(stand_ins, finder):
+    frames = scene((RED, 24, lambda t: None if t in (5, 6, 7) else 100), length=13)
+    [note] = [each for each in find(frames, None, finder()).notes if "briefly lost" in each]
+    assert note.values["places"] == "frames 5-7"
+
+
+@pytest.mark.parametrize(
+    ("box", "doubt"), [("60,50,20,20", "far beyond"), ("20,5,110,110", "fills little")]
+)
+def test_a_mask_that_contradicts_the_box_is_doubted(box, doubt):
+    finder = type("Deaf", (RedFinder,), {"follows_prompt": True})()
+    assert doubt in find(scene(DOG), box, finder).doubt
+
+
+def test_a_small_subject_before_a_static_camera_needs_no_network(monkeypatch):
+    monkeypatch.delattr(Tracked, "_has_weights")
+    frames = scene((RED, 10, lambda t: 30 + 9 * t), length=20, pan=0)
+    [track], [expected] = (find(frames, None, each).tracks for each in (Tracked(), Motion()))
+    np.testing.assert_array_equal(track.crops, expected.crops)
+
+
+def test_a_person_who_moves_on_the_spot_is_whole(stand_ins):
+    frames = scene((BLUE, 35, lambda t: 120 + 6 * (t % 3)), length=18, pan=0)
+    [track] = find(frames).tracks
+    assert worst_iou(track, frames, BLUE) > 0.8
+
+
+def test_without_weights_the_finder_without_labels_serves(stand_ins, monkeypatch):
+    monkeypatch.setattr(Tracked, "_has_weights", False)
+    found = find(scene(DOG))
+    assert (found.finder, found.supervision) == ("detectors/features", "")
+    assert "finder_unavailable" in codes(found)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+@pytest.mark.filterwarnings("ignore:.*unlike those")
+def test_subjects_become_individuals_and_their_labels_are_declared(stand_ins, tmp_path, capsys):
+    clip = write_frames(tmp_path / "clip", scene(DOG, OWNER, length=12))
+    root = prepare(clip, "--subject", "1", "--subject", "2")
+    assert "depend on labels, through DETR and SAM 2" in capsys.readouterr().out
+    encoder = dict(type="encoders/light_unet", num_landmarks=3, width=4, levels=1)
+    bottleneck = dict(type="bottlenecks/gaussian")
+    config = dict(
+        model=dict(type="pipelines/detector", encoder=encoder, bottleneck=bottleneck),
+        losses=dict(own=dict(type="losses/concentration")),
+        data=dict(train=dict(type="datasets/frames", root=str(root), image_size=32)),
+        train=dict(iterations=1, batch_size=2, lr=0.01, panels_every=0),
+    )
+    run, package = tmp_path / "run", tmp_path / "package"
+    registry.train(config, run)
+    assert json.loads((run / "record.json").read_text())["finders"] == ["detectors/tracked"]
+    assert main(["publish", str(run), "--license", "mit", "--dry-run", "--out", str(package)]) == 0
+    assert "DETR and SAM 2" in (package / "README.md").read_text("utf-8")
+    x = zoo.predict(f"dir:{package}", clip, subject="all").xy[0, ..., 0].mean(axis=1)
+    assert x.tolist() == pytest.approx([70, 190], abs=20)
+
+
+@pytest.mark.slow
+def test_the_real_networks_follow_a_box():
+    for weights in (DETR, SAM2_TINY):
+        hub_file_or_skip(weights)
+    frames = scene(DOG, OWNER, length=5)
+    finder = Tracked(input_size=320)
+    [track] = find(frames, "50,36,48,48@2", finder).tracks
+    assert track.frames == range(5)
+    assert worst_iou(track, frames, RED) > 0.8
+    assert finder._detector.detect(np.zeros_like(frames[0]), WHOLE) == []
+
+
+def as_palette(labels):
+    image = Image.fromarray(labels)
+    image.putpalette([0, 0, 0, 200, 0, 0, 0, 200, 0])
+    return image
+
+
+MASK_FORMS = {
+    "ones": lambda mask: Image.fromarray(mask),
+    "bits": lambda mask: Image.fromarray(mask > 0),
+    "sixteen bits": lambda mask: Image.fromarray(mask.astype(np.uint16) * 65535),
+    "palette": as_palette,
+    "colour": lambda mask: Image.fromarray(mask[..., None] * np.uint8([0, 90, 200])),
+    "cut-out": lambda mask: Image.fromarray(np.dstack([floor(*SIZE), 255 * mask])),
+    "soft": lambda mask: Image.fromarray(cv2.blur(255 * mask, (3, 3))),
+    "half the size": lambda mask: Image.fromarray(255 * mask[::2, ::2]),
+}
+
+
+def write_masks(folder, frames, form="ones", first=0):
+    folder.mkdir(exist_ok=True)
+    for t, frame in enumerate(frames, first):
+        MASK_FORMS[form](pixels_of(frame, RED).astype(np.uint8)).save(folder / f"mask_{t}.png")
+    return MaskFiles(folder=str(folder))
+
+
+@pytest.mark.parametrize("form", MASK_FORMS)
+def test_masks_of_ones_own_are_read(tmp_path, form):
+    frames = scene(DOG, length=11)
+    [track] = find(frames, None, write_masks(tmp_path, frames, form, first=1)).tracks
+    assert worst_iou(track, frames, RED) > 0.92
+
+
+def test_masks_that_do_not_match_the_frames_are_refused(tmp_path):
+    frames = scene(DOG)
+    finder = write_masks(tmp_path, frames)
+    with pytest.raises(ValueError, match="8 masks for 6 frames"):
+        find(frames[:6], None, finder)
+    with pytest.raises(ValueError, match="has 240 x 120 pixels"):
+        find([frame[:, :150] for frame in frames], None, finder)
+    (tmp_path / "mask_3.png").write_text("no image")
+    with pytest.raises(ValueError, match=r"mask_3\.png' cannot be read"):
+        find(frames, None, finder)
+
+
+def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys):
+    frames = scene(DOG)
+    clip, masks = write_frames(tmp_path / "clip", frames), tmp_path / "masks"
+    write_masks(masks, frames)
+    root = prepare(clip, "--masks", str(masks))
+    assert FrameStore(root).describe_finder() == {"finder": {"type": "detectors/tracked"}}
+    write_masks(masks, frames[::-1])
+    assert main(["prepare", "video", str(clip), "--out", str(root), "--masks", str(masks)]) == 2
+    assert "prepared with masks=" in capsys.readouterr().err
