@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
-from components.data.motion.windows import box_centers
+from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, follow_boxes
 from components.data.subjects.find import POINTING_HINT, find_selected, select_tracks
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_keyframes
@@ -190,12 +190,20 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
         message = "no subject stands out, so the whole image is used. {subject_hint}"
         return Subjects(notes=[Finding("no_subject", message, subject_hint=POINTING_HINT)])
     return Subjects(
-        tracks=tracks,
+        tracks=[_with_whole_crops(track, footage) for track in tracks],
         notes=[*_describe_choice(search, footage), *describe_tracks(tracks, footage)],
         doubt=doubt,
         candidates=search.candidates,
         supervision="DETR and SAM 2",
     )
+
+
+def _with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
+    """Return a track whose crops also hold a subject that suddenly stretches, as in a leap."""
+    if footage.camera.takes_photographs or footage.crop_scale < MIN_FIT:
+        return track
+    crops = follow_boxes(track.boxes, footage.fps, footage.crop_scale)
+    return replace(track, crops=enclose_boxes(crops, track.boxes, footage.fps))
 
 
 def _describe_choice(search: ShotSearch, footage: Footage) -> list[Finding]:

@@ -19,6 +19,7 @@ SIDE_SECONDS = 0.6  # and of its side, which follows a zoom but not a stride
 MAX_LAG = 1 / 16  # of its side, by which a crop may stay behind its subject
 MIN_FIT = 1.05  # a crop is at least so many times as long as the subject, if crop_scale allows
 MIN_VISIBLE = 0.4  # of its length in nearby frames; a shorter subject is mostly hidden
+MIN_PART_AREA = 0.03  # of a mask's largest part; smaller ones are specks
 MIN_SIDE = 16.0  # pixels
 
 
@@ -74,6 +75,16 @@ def follow_boxes(boxes: Array, fps: float, crop_scale: float) -> Array:
     return boxes_around(centers + lags.clip(-MAX_LAG * sides, MAX_LAG * sides), sides)
 
 
+def enclose_boxes(crops: Array, boxes: Array, fps: float) -> Array:
+    """Return squares (T, 4) that have grown smoothly wherever their boxes reached beyond them."""
+    boxes = interpolate_boxes(boxes)
+    centers = box_centers(crops)
+    needed = (boxes[:, 2:] + 2 * np.abs(box_centers(boxes) - centers)).max(axis=1, keepdims=True)
+    nearby = cv2.dilate(needed, np.ones((2 * round(CENTER_SECONDS * fps) + 1, 1)))
+    sides = np.maximum(smooth(nearby, CENTER_SECONDS * fps), needed)
+    return boxes_around(centers, np.maximum(crops[:, 2:], sides))
+
+
 def smooth(values: Array, sigma: float) -> Array:
     """Return values (T, N) after a Gaussian filter over time, of `sigma` frames."""
     if sigma <= 0:
@@ -117,6 +128,13 @@ def move_window(
 def draw_mask(mask: Mask, window: Sequence[float], size: Sequence[int]) -> Array:
     """Return the pixels (h, w) bool of a mask within a window, at this (width, height)."""
     return np.asarray(move_window(mask.pixels, mask.window, window, size) >= 0.5)
+
+
+def remove_specks(pixels: Array) -> Array:
+    """Return a mask (h, w) bool without the parts that are far smaller than its largest."""
+    _, parts, statistics, _ = cv2.connectedComponentsWithStats(pixels.astype(np.uint8))
+    areas = statistics[:, cv2.CC_STAT_AREA]
+    return np.asarray(pixels & (areas[parts] >= MIN_PART_AREA * areas[1:].max(initial=0)))
 
 
 def mask_box(pixels: Array, window: Sequence[float]) -> Box | None:

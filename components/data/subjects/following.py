@@ -12,7 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.motion.windows import box_centers, draw_mask, mask_box
+from components.data.motion.windows import box_centers, draw_mask, mask_box, remove_specks
 from components.data.subjects.keyframes import Keyframe
 from registry.subjects import Box, Mask, Prompt
 from registry.type_aliases import Array
@@ -25,7 +25,6 @@ PROMPT_MARGIN = 0.05  # around a prompt's box, beyond which nothing belongs to t
 MIN_LENGTH = 0.1  # of the frame's shorter side; a smaller subject gets the margins of this length
 MASK_SIZE = 256
 MIN_LOGIT = -1.0  # below 0, since thin parts are drawn with less confidence
-MIN_PART_AREA = 0.03  # of the mask's largest part; smaller ones are specks
 
 
 def follow_subject(
@@ -122,9 +121,7 @@ def _to_mask(logits: Array, window: Box) -> Mask | None:
     if logits.max() <= 0:
         return None
     pixels = cv2.resize(logits, (MASK_SIZE, MASK_SIZE), interpolation=cv2.INTER_CUBIC) > MIN_LOGIT
-    _, parts, statistics, _ = cv2.connectedComponentsWithStats(pixels.astype(np.uint8))
-    areas = statistics[:, cv2.CC_STAT_AREA]
-    pixels &= areas[parts] >= MIN_PART_AREA * areas[1:].max(initial=0)
+    pixels = remove_specks(pixels)
     return Mask(pixels, window) if pixels.any() else None
 
 

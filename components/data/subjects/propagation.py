@@ -14,8 +14,10 @@ from components.data.motion.optical_flow import dense_flow, pixel_grid
 from components.data.motion.windows import (
     box_centers,
     boxes_around,
+    inside_frame,
     mask_box,
     move_window,
+    remove_specks,
     window_affine,
 )
 from components.data.subjects.footage import Footage
@@ -84,9 +86,14 @@ def _fill_segment(
         progress = t / (len(images) - 1)
         weights = (1 - progress) * earlier[1], progress * later[1]
         blend = (weights[0] * earlier[0] + weights[1] * later[0]) / (weights[0] + weights[1])
-        pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL if is_fine else blend > 0.5
+        pixels = _to_fine_mask(blend, windows[t], size) if is_fine else blend > 0.5
         masks.append(Mask(pixels, tuple(windows[t].tolist())) if pixels.any() else None)
     return masks
+
+
+def _to_fine_mask(blend: Array, window: Array, size: tuple[int, int]) -> Array:
+    pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL
+    return remove_specks(pixels & inside_frame(window.tolist(), size, pixels.shape))
 
 
 def _fine_flow(first: Array, second: Array) -> Array:

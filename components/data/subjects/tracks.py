@@ -69,6 +69,13 @@ def link_masks(
 def describe_missing(tracks: Sequence[SubjectTrack], footage: Footage) -> list[str]:
     """Return findings on the frames that lack a subject."""
     findings: list[str] = describe_absence(tracks, footage.num_frames, always=True)
+    covered = {t for track in tracks for t in track.frames}
+    for number in sorted({track.subject for track in tracks}):
+        own = {t for track in tracks if track.subject == number for t in track.frames}
+        if absent := sorted(covered - own):
+            message = "subject {number} is not visible in {places}."
+            places = format_frames(absent)
+            findings.append(Finding("out_of_view", message, "info", number=number, places=places))
     hidden = {each.start + t for each in tracks for t in np.flatnonzero(np.isnan(each.boxes[:, 0]))}
     if hidden:
         message = "a subject is briefly lost in {places}; these stay in its clip without a mask."

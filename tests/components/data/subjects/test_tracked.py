@@ -174,6 +174,14 @@ def test_a_mask_that_contradicts_the_box_is_doubted(box, doubt):
     assert doubt in find(scene(DOG), box, finder).doubt
 
 
+def test_the_crops_hold_a_subject_that_suddenly_stretches(stand_ins):
+    frames = scene(DOG, (RED, 24, lambda t: 125 if t == 6 else None), length=13)
+    [track] = find(frames).tracks
+    left, _, width, _ = track.crops[6]
+    assert left <= 82 - 22
+    assert left + width >= 125 + 22
+
+
 def test_a_small_subject_before_a_static_camera_needs_no_network(monkeypatch):
     monkeypatch.delattr(Tracked, "_has_weights")
     frames = scene((RED, 10, lambda t: 30 + 9 * t), length=20, pan=0)
