@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import bisect
+import contextlib
 import functools
 import gc
 import itertools
@@ -46,6 +47,7 @@ _BICUBIC, _AREA_WITH_FULL_CHROMA = 0x4, 0x2020  # Source: libswscale/swscale.h
 _BT709, _UNSPECIFIED = 1, 2
 _WIDE_PRIMARIES = (9, 11, 12)  # BT.2020, DCI-P3 and Display P3
 _HDR_TRANSFERS = (16, 18)  # PQ and HLG
+_ALPHA_DECODERS = {"vp8": "libvpx", "vp9": "libvpx-vp9"}  # FFmpeg's own drop the alpha of WebM
 _NUM_PROBED_FRAMES = 8  # whose times must be those of their packets, before a seek relies on these
 
 # What was open at a fork. FFmpeg's threads do not survive it, and freeing their owner in the child
@@ -205,6 +207,16 @@ class VideoDecoder:
 
     def read_first_rgba(self) -> Frame | None:
         """Return the first frame as (H, W, 4) uint8; None without an alpha channel, or of a GIF."""
+        tags = {key.lower(): value for key, value in self._stream.metadata.items()}
+        name = _ALPHA_DECODERS.get(self._stream.codec_context.name, "")
+        if tags.get("alpha_mode") == "1" and name in av.codecs_available:
+            codec: Any = av.CodecContext.create(name, "r")
+            self._open()
+            self._is_at_start = False
+            with contextlib.suppress(av.FFmpegError):
+                for packet in self._demux():
+                    for decoded in codec.decode(packet):
+                        return cast(Frame, decoded.to_ndarray(format="rgba"))
         for _, frame in itertools.islice(self.decode(), 1):
             if not self._is_gif and any(part.is_alpha for part in frame.format.components):
                 return cast(Frame, frame.to_ndarray(format="rgba"))
