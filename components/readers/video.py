@@ -30,6 +30,7 @@ from components.data.sources.find_clips import Clip, RecordedClip, find_clips, m
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
+from components.data.store.recordings import Outcome, Recordings
 from components.data.subjects.find import (
     DEFAULT_FINDER,
     FILE_FINDER,
@@ -203,12 +204,23 @@ class Video:
         """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
         self.notes += describe_skipped(self._skipped_files)
         left_out = LeftOut(ValueError)
-        for number, clip in enumerate(self.recordings):
-            cache, file = FrameCache(_get_expected_length(clip)), _source_fields(clip, ())["file"]
-            with contextlib.closing(cache), left_out.trying(file, announce=False):
-                if clip.reader is None or not self.autocrop:  # workers read these in parallel
-                    cache.close()
-                yield from self._cut(clip, self.rows[number] if self.rows else {}, cache)
+        for number in range(len(self.recordings)):
+            yield from self._try_recording(number, left_out)
+        self._report_left_out(left_out)
+
+    def _divide_recordings(self) -> Recordings | None:
+        """Return what `prepare` takes in place of `clips`, unless that has been overridden."""
+        return _Recordings(self) if getattr(self.clips, "__func__", None) is Video.clips else None
+
+    def _try_recording(self, number: int, left_out: LeftOut) -> Iterator[RawClip]:
+        clip = self.recordings[number]
+        cache, file = FrameCache(_get_expected_length(clip)), _source_fields(clip, ())["file"]
+        with contextlib.closing(cache), left_out.trying(file, announce=False):
+            if clip.reader is None or not self.autocrop:  # workers read these in parallel
+                cache.close()
+            yield from self._cut(clip, self.rows[number] if self.rows else {}, cache)
+
+    def _report_left_out(self, left_out: LeftOut) -> None:
         if len(left_out.errors) == len(self.recordings):
             left_out.raise_first()
         self.notes += left_out.describe()
@@ -404,6 +416,54 @@ class Video:
                     self.labels.visible[rows[frame]],
                 )
         return {"xy": xy, "visible": visible}
+
+
+class _Recordings(Recordings):
+    def __init__(self, reader: Video) -> None:
+        self.reader = reader
+
+    def __len__(self) -> int:
+        return len(self.reader.recordings)
+
+    def describe_finder(self) -> tuple[str, bool]:
+        reader = self.reader
+        if not reader.autocrop:
+            return "", False
+        default = MOTION_FINDER if reader.regions else reader.default_finder
+        finder = reader._finder or reader._get_default_finder(default)
+        name = finder_name(finder)
+        return name, name not in (MOTION_FINDER, FILE_FINDER)
+
+    def labels(self, number: int) -> RawClip:
+        clip, labels = self.reader.recordings[number], self.reader.labels
+        by_frame = self.reader.rows[number] if self.reader.rows else {}
+        frames = [frame for frame, rows in by_frame.items() for _ in rows]
+        rows = [row for rows in by_frame.values() for row in rows]
+        individuals = [] if labels is None else [labels.row_individuals[row] for row in rows]
+        return RecordedClip(
+            name=clip.name,
+            images=None,
+            identity=",".join(individuals),
+            **_source_fields(clip, frames),
+            **self.reader._keypoint_fields(dict(enumerate(rows)), range(len(rows))),
+        )
+
+    def search(self, number: int, outcome: Outcome) -> Iterator[RawClip]:
+        left_out = LeftOut(ValueError)
+        num_earlier = len(self.reader.notes)
+        yield from self.reader._try_recording(number, left_out)
+        outcome.error = next(iter(left_out.errors.values()), None)
+        outcome.notes = self.reader.notes[num_earlier:]
+        del self.reader.notes[num_earlier:]  # `report` puts them in the order of the recordings
+
+    def report(self, outcomes: Sequence[Outcome]) -> None:
+        self.reader.notes += describe_skipped(self.reader._skipped_files)
+        left_out = LeftOut()
+        for clip, outcome in zip(self.reader.recordings, outcomes):
+            self.reader.notes += outcome.notes
+            if outcome.error is not None:
+                left_out.errors[_source_fields(clip, ())["file"]] = outcome.error
+        self.reader._report_left_out(left_out)
 
 
 def _get_fps(clip: Clip) -> float:

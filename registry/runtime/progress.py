@@ -69,6 +69,7 @@ class ProgressBar(tqdm):  # type: ignore[misc]
     """
 
     monitor_interval = 0  # each update checks the clock, so tqdm's monitor thread is not needed
+    is_hidden = False  # in a worker, whose bars would overwrite those of the others
 
     def __init__(self, items: Any, description: str, unit: str, *, slow: bool, start: int) -> None:
         self.note, self.slow = "", slow
@@ -97,6 +98,7 @@ class ProgressBar(tqdm):  # type: ignore[misc]
             if is_terminal and not has_width
             else None,  # otherwise tqdm would draw nothing
             nrows=24,
+            **({"disable": True} if self.is_hidden else {}),  # False would override TQDM_DISABLE
             delay=0 if is_terminal else 1,  # no line for work that finishes at once
             bar_format=f"{{desc}}: {{note}}{bar_format}{{n_fmt}}{total_format} {{unit}}, "
             f"{{pace}}, {{elapsed}}{remaining_format}",

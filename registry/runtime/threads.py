@@ -13,6 +13,7 @@ from torch import nn
 
 from registry.runtime.process_state import use_threads
 from registry.runtime.progress import write_line
+from registry.runtime.workers import count_usable_cores
 
 THREADS_KEY = "threads"  # in a checkpoint
 # Holds the process id of a command that has chosen its number of threads; see zoo.cli.threads.
@@ -30,7 +31,7 @@ def use_stored_threads(
     """
     is_automatic = os.environ.get(AUTOMATIC_VARIABLE) == str(os.getpid())
     count = state.get(THREADS_KEY) if state and is_automatic and device.type == "cpu" else None
-    if not isinstance(count, int) or not 0 < count <= _count_usable_cores():
+    if not isinstance(count, int) or not 0 < count <= count_usable_cores():
         return nullcontext()
     if count != torch.get_num_threads():
         write_line(
@@ -38,12 +39,6 @@ def use_stored_threads(
             "resumes exactly; OMP_NUM_THREADS overrides this"
         )
     return use_threads(count)
-
-
-def _count_usable_cores() -> int:
-    if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
 
 
 def is_thread_safe(model: nn.Module) -> bool:

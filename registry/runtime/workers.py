@@ -1,10 +1,99 @@
-"""The life of a worker process."""
+"""Worker processes: how many fit the machine, and their life."""
 
 from __future__ import annotations
 
+import contextlib
+import math
 import multiprocessing
 import os
+import signal
+import sys
 import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ProcessPoolExecutor
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from registry.runtime.progress import ProgressBar
+
+MAX_WINDOWS_WORKERS = 61  # ProcessPoolExecutor refuses more
+CGROUP_ROOT, OWN_CGROUP = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
+
+
+def count_usable_cores() -> int:
+    """Return the number of logical cores on which this process may run."""
+    if hasattr(os, "sched_getaffinity"):
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
+
+
+def count_granted_cores() -> int:
+    """Return the usable cores, or fewer if a container has a quota."""
+    quotas = [math.ceil(quota / period) for quota, period in _iter_limits("cpu.max")]
+    return min([count_usable_cores(), *quotas])
+
+
+def count_fitting_workers(bytes_each: int) -> int:
+    """Return how many workers fit the free memory, and the limit of a container or a job."""
+    import psutil
+
+    limits = [limit for (limit,) in _iter_limits("memory.max")]
+    return int(min([psutil.virtual_memory().available, *limits]) // bytes_each)
+
+
+def _iter_limits(name: str) -> Iterator[list[int]]:
+    """Yield the numbers in a file of this process's cgroup (version 2), and of those above it."""
+    group = Path()
+    with contextlib.suppress(OSError):
+        group = Path(OWN_CGROUP.read_text(encoding="utf-8").partition("0::/")[2].strip())
+    for folder in (group, *group.parents):
+        with contextlib.suppress(OSError, ValueError):  # "max" stands for no limit
+            yield [int(word) for word in (CGROUP_ROOT / folder / name).read_bytes().split()]
+
+
+@contextlib.contextmanager
+def open_pool(workers: int) -> Iterator[ProcessPoolExecutor]:
+    """Provide processes that share this one's threads, and are ended at once by an error."""
+    if sys.platform == "win32":
+        workers = min(workers, MAX_WINDOWS_WORKERS)
+    chosen = os.environ.get("OMP_NUM_THREADS", "")
+    threads = int(chosen) if chosen.isdecimal() else count_granted_cores()
+    # spawned, not forked: this process may have threads and an open database
+    context = multiprocessing.get_context("spawn")
+    unrelated = set(multiprocessing.active_children())
+    with ProcessPoolExecutor(workers, context, _set_up, (max(threads // workers, 1),)) as pool:
+        try:
+            yield pool
+        except BaseException:  # do not wait for results that nobody will take
+            for process in set(multiprocessing.active_children()) - unrelated:
+                process.terminate()
+            raise
+
+
+def map_ahead(
+    submit: Callable[[Any], Future[Any]], items: Iterable[Any], count: int
+) -> Iterator[tuple[Any, Any]]:
+    """Yield each item with its result, in order, while up to `count` are submitted."""
+    jobs = ((item, submit(item)) for item in items)
+    in_flight = deque(islice(jobs, count))
+    while in_flight:
+        item, job = in_flight.popleft()
+        yield item, job.result()
+        in_flight.extend(islice(jobs, 1))
+
+
+def _set_up(threads: int) -> None:
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the main process
+    exit_with_parent()
+    import cv2
+
+    cv2.setNumThreads(threads if threads > 1 else 0)
+    os.environ.update(OMP_NUM_THREADS=str(threads), MKL_NUM_THREADS=str(threads))
+    if torch := sys.modules.get("torch"):  # the main script has imported it already
+        torch.set_num_threads(threads)
+    ProgressBar.is_hidden = True
 
 
 def exit_with_parent() -> None:

@@ -307,6 +307,12 @@ def test_prepare_flow(gpus, inputs):
     on_second_gpu(gpus, inputs, *words)
 
 
+def test_prepare_video(gpus, inputs):
+    finder = dict(type="detectors/features", name="test_vit", weights="random", layers=(0,))
+    words = ["prepare", "video", "clips/short.mp4", "--out", "found", "--set", f"finder={finder}"]
+    on_second_gpu(gpus, inputs, *words)
+
+
 def serve_steps(patch, *args):
     patch.setattr("sys.stdin", io.StringIO("info\ntime 2\npeak\nquit\n"))
     command(patch, *args)

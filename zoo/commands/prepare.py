@@ -57,7 +57,7 @@ DIGEST_LENGTH = 12
 MAX_LISTED_SKIPS = 5
 VIDEO_FLAGS = ("regions", "finder", "subject", "masks")
 DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", *VIDEO_FLAGS)
-FLOW_FLAGS = ("estimator", "weights", "device", "data", "cfg_options")
+FLOW_FLAGS = ("estimator", "weights", "data", "cfg_options")
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -82,6 +82,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="the videos, files or folders to read; for flow: CONFIG",
     )
     parser.add_argument("--out", metavar="DIR", help="output folder; default: data/NAME")
+    device = parser.add_argument("--device", **DEVICE_OPTION)
+    device.help = f"for the networks of video and flow: {device.help}"
     datasets = parser.add_argument_group("datasets and videos")
     datasets.add_argument(
         "--raw", action="extend", nargs="+", metavar="PATH", help="another way to give PATH"
@@ -95,7 +97,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="how images are made square; default: stretch",
     )
     datasets.add_argument(
-        "--workers", type=int, metavar="N", help="worker processes; default: one per core"
+        "--workers", type=int, metavar="N", help="worker processes; default: one per usable core"
     )
     datasets.add_argument(
         "--set",
@@ -122,7 +124,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "weights",
     )
     flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
-    flow.add_argument("--device", **DEVICE_OPTION).help = f"for RAFT: {DEVICE_OPTION['help']}"
     flow.add_argument("--data", metavar="FILE", help="use the data of this config")
     flow.add_argument("--cfg-options", **CFG_OPTIONS).default = None
 
@@ -151,11 +152,14 @@ def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> C
         if options.get(flag) is not None and name != "video":
             raise UsageError(f"prepare {name} takes no --{flag}; only prepare video does.")
     provided = {option: value for option, value in options.items() if value is not None}
-    return (
-        _prepare_flow(paths, **provided)
-        if name == "flow"
-        else _prepare_dataset(name, paths, **provided)
-    )
+    if name == "flow":
+        return _prepare_flow(paths, **provided)
+    if name != "video" and "device" in provided:
+        raise UsageError(f"prepare {name} takes no --device.")
+    from components.data.store.recordings import use_named_device
+
+    with use_named_device(provided.pop("device", None)):
+        return _prepare_dataset(name, paths, **provided)
 
 
 @contextlib.contextmanager
@@ -212,6 +216,7 @@ def _prepare_dataset(
     from registry.findings import as_finding
     from registry.io.provenance import digest_files
     from registry.runtime import shell
+    from registry.runtime.workers import count_granted_cores
     from registry.subjects import PROMPT_FORMS
     from registry.wording import format_count
 
@@ -267,7 +272,7 @@ def _prepare_dataset(
             origin=origin,
             image_size=size,
             fit=fit,
-            workers=(os.cpu_count() or 1) if workers is None else workers,
+            workers=count_granted_cores() if workers is None else workers,
             launcher=launcher,
         )
     if not result.clips:  # one of several processes

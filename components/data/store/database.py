@@ -11,6 +11,7 @@ A prepared set is a folder with ``frames.sqlite``; any SQLite client can show it
     timestamps  file, seconds     of all frames of a video that has times; little-endian float64
     findings  clip, record        JSON: finder, camera_moves, rough_masks, and its doubt
     subjects  frame, mask, camera the finder's result in a frame; either may be NULL
+    searches  file, state, notes  of a finished recording: a digest of labels and findings; JSON
 
 Frames of a clip have consecutive numbers from ``first`` on. ``image`` is a square JPEG or PNG that
 shows the rectangle (left, top, width, height) of the original image, ``checksum`` its CRC-32;
@@ -50,6 +51,7 @@ OPTIONAL_TABLES = (
     "CREATE TABLE IF NOT EXISTS recordings (file TEXT PRIMARY KEY, digest TEXT)",
     "CREATE TABLE IF NOT EXISTS findings (clip INTEGER PRIMARY KEY, record TEXT)",
     "CREATE TABLE IF NOT EXISTS subjects (frame INTEGER PRIMARY KEY, mask BLOB, camera BLOB)",
+    "CREATE TABLE IF NOT EXISTS searches (file TEXT PRIMARY KEY, state TEXT, notes TEXT)",
 )
 INCOMPLETE_MESSAGE = (
     "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."

@@ -48,15 +48,20 @@ class RowBuffer:
     def append(self, row: Row) -> None:
         """Add a row."""
         self._rows.append(row)
-        if self._file is None or len(self._rows) < MAX_BUFFERED_ROWS:
+        if len(self._rows) >= MAX_BUFFERED_ROWS:
+            self.flush()
+
+    def flush(self) -> None:
+        """Move the rows from memory to the spool file, if there is a folder for it."""
+        if self._file is None or not self._rows:
             return
         with contextlib.closing(open_database(self._file, lock=False)) as spool:
             spool.execute("PRAGMA journal_mode = OFF")  # the file is discarded after a crash
             spool.execute("PRAGMA synchronous = OFF")
             with spool:
-                columns = [f"c{index}" for index in range(len(row))]
+                columns = [f"c{index}" for index in range(len(self._rows[0]))]
                 spool.execute(f"CREATE TABLE IF NOT EXISTS spool ({', '.join(columns)})")
-                placeholders = ", ".join("?" * len(row))
+                placeholders = ", ".join("?" * len(columns))
                 spool.executemany(f"INSERT INTO spool VALUES ({placeholders})", self._rows)
         self._num_spooled += len(self._rows)
         self._rows = []

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import sqlite3
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 
 import numpy as np
 
 from components.data.media.files import is_image
 from components.data.store.encode import encode_points
+from components.data.store.searches import recall_notes, record_search
 from registry.errors import ConfigError
 from registry.io.provenance import digest_files
 from registry.raw import RawClip
@@ -57,8 +58,24 @@ class Comparison:
                     raise self._error(f"has other crops of '{clip.file}' than are found now")
                 yield clip
 
-    def finish(self) -> int:
+    def recall(self, labels: RawClip) -> list[str] | None:
+        """Return the notes of a recording that needs no search, and None for any other.
+
+        Raises:
+            ConfigError: its content has changed.
+        """
+        notes = recall_notes(self.database, labels)
+        if notes is not None:
+            self._check_content(labels)
+            rows = self.database.execute("SELECT name FROM clips WHERE file = ?", (labels.file,))
+            self._names[labels.file].update(name for (name,) in rows)
+        return notes
+
+    def finish(self, repeated: Sequence[tuple[RawClip, list[str]]] = ()) -> int:
         """Store the changed labels in one transaction; return of how many frames they are.
+
+        Args:
+            repeated: the labels and notes of the recordings that were searched again.
 
         Raises:
             ConfigError: the set has a clip that its recording no longer gives, or the user has
@@ -73,10 +90,11 @@ class Comparison:
                 f"has its own in {EDITED_LABELS_FILE}, from keypoint-zoo annotate. Rename that "
                 "file to take the new labels, or choose another --out."
             )
-        if self._changed_points:
-            with self.database:
-                query = "UPDATE frames SET points = ? WHERE number = ?"
-                self.database.executemany(query, self._changed_points)
+        with self.database:
+            query = "UPDATE frames SET points = ? WHERE number = ?"
+            self.database.executemany(query, self._changed_points)
+            for labels, notes in repeated:
+                record_search(self.database, labels, notes)
         return len(self._changed_points)
 
     def _check_content(self, clip: RawClip) -> None:

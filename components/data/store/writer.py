@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import json
-import multiprocessing
 import os
 import shutil
-import signal
 import sqlite3
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
+from concurrent.futures import BrokenExecutor, Future
 from functools import partial
-from itertools import chain, islice
+from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -31,7 +28,15 @@ from components.data.store.database import (
     open_database,
 )
 from components.data.store.encode import EncodedClip, encode_clip
+from components.data.store.recordings import (
+    Encoder,
+    Outcome,
+    Recordings,
+    search_and_encode,
+    search_in_workers,
+)
 from components.data.store.repeat import Comparison
+from components.data.store.searches import adopt_searches, record_search
 from components.data.store.subject_tables import read_finders
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
@@ -39,10 +44,11 @@ from registry.io.atomic import translate_disk_errors
 from registry.io.folders import claim_folder
 from registry.io.locks import is_stale
 from registry.io.provenance import RELEASE
+from registry.optional_methods import find_method
 from registry.raw import RawClip
-from registry.runtime.progress import progress_bar, write_line
+from registry.runtime.progress import progress_bar, track_progress, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
-from registry.runtime.workers import exit_with_parent
+from registry.runtime.workers import map_ahead, open_pool
 
 SPOOL_DIR = ".spool"
 PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
@@ -79,6 +85,7 @@ def prepare(
 
     Clips that the set already has keep their images, so an interrupted run resumes. Labels that
     have changed are replaced. The result does not depend on interruptions or ``workers``.
+    A finished recording of ``readers/video`` is searched again only if its labels have changed.
 
     Args:
         reader: a component of the role ``readers``.
@@ -86,7 +93,8 @@ def prepare(
         origin: what identifies the data: the reader's name and options.
         image_size: side of the stored images; the reader's own if None.
         fit: how a frame's crop is made square: "stretch", "pad" or "crop".
-        workers: processes that read images; 0 reads them in this one.
+        workers: processes that search recordings and read images; 0 does that in this one.
+            Fewer search if the memory is short, or if they share a GPU.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes replace the workers. The
             first one writes the set, the others report no clips.
 
@@ -104,8 +112,11 @@ def prepare(
     spool_dir, suffix = out.absolute() / SPOOL_DIR, ".png" if reader.lossless else ".jpg"
     encode = partial(encode_clip, size=size, fit=fit, suffix=suffix, spool_dir=spool_dir)
     rank, world_size = init_work_sharing(launcher)
+    divide = find_method(reader, "_divide_recordings", 0)
+    recordings: Recordings | None = divide() if divide else None
     if rank:
-        list(map_distributed(encode, ()))
+        work = partial(search_and_encode, recordings, encode) if recordings else encode
+        list(map_distributed(work, ()))
         return PrepareResult(0, 0, 0, [])
     about = {
         "format": FORMAT_VERSION,
@@ -126,10 +137,14 @@ def prepare(
             if hasattr(reader, "earlier_finders"):  # so that the clips of the set come out again
                 reader.earlier_finders = read_finders(database)
             comparison = Comparison(database, out, reader.own_recordings)
-            pending = comparison.iter_new(reader.clips())
-            with _spool_folder(spool_dir), _make_mapper(workers, world_size) as mapper:
-                _insert_clips(database, mapper(encode, pending))
-            if num_relabelled := comparison.finish():
+            repeated = []
+            with _spool_folder(spool_dir):
+                if recordings:
+                    repeated = _add_recordings(comparison, recordings, encode, workers, world_size)
+                else:
+                    with _make_mapper(workers, world_size) as mapper:
+                        _insert_clips(database, mapper(encode, comparison.iter_new(reader.clips())))
+            if num_relabelled := comparison.finish(repeated):
                 write_line(
                     f"{out}: the labels of {num_relabelled} frames have changed, and are replaced"
                 )
@@ -161,6 +176,49 @@ def prepare(
     return PrepareResult(count, frames, count - num_existing, skipped)
 
 
+def _add_recordings(
+    comparison: Comparison, recordings: Recordings, encode: Encoder, workers: int, world_size: int
+) -> list[tuple[RawClip, list[str]]]:
+    """Commit each unfinished recording; return the labels and notes of those searched again."""
+    database = comparison.database
+    adopt_searches(database)
+    labels = [recordings.labels(number) for number in range(len(recordings))]
+    recalled = [comparison.recall(each) for each in labels]
+    outcomes = [Outcome(notes or []) for notes in recalled]
+    pending = [number for number, notes in enumerate(recalled) if notes is None]
+    # The clips of these are compared with the set, which only this process can do.
+    known = {file for (file,) in database.execute("SELECT file FROM clips")}
+    new = [number for number in pending if labels[number].file not in known]
+    repeated = []
+    with contextlib.ExitStack() as stack:
+        searched: Iterator[tuple[int, Outcome]] | None
+        if world_size > 1:
+            searched = map_distributed(partial(search_and_encode, recordings, encode), new)
+        else:
+            searched = stack.enter_context(search_in_workers(recordings, encode, new, workers))
+        mapper = stack.enter_context(_make_mapper(0 if searched else workers, 1))
+        for number in track_progress(pending, len(pending), "preparing", "recordings"):
+            is_new = labels[number].file not in known
+            results: Iterator[tuple[RawClip, EncodedClip]]
+            if searched and is_new:
+                _, outcome = next(searched)
+                results = (pair for pair in outcome.clips if list(comparison.iter_new(pair[:1])))
+            else:
+                outcome = Outcome()
+                results = mapper(encode, comparison.iter_new(recordings.search(number, outcome)))
+            with database:
+                database.execute("BEGIN")
+                num_frames = _append_clips(database, results)
+                if outcome.error is None and not is_new:
+                    repeated.append((labels[number], outcome.notes))
+                elif outcome.error is None and num_frames:
+                    record_search(database, labels[number], outcome.notes)
+            outcomes[number] = Outcome(outcome.notes, outcome.error)
+        list(searched or ())  # this lets the other ranks go
+    recordings.report(outcomes)
+    return repeated
+
+
 @contextlib.contextmanager
 def _spool_folder(folder: Path) -> Iterator[None]:
     """Provide a folder for rows in transit; remove it afterwards, with a killed run's leftovers."""
@@ -185,33 +243,8 @@ def _make_mapper(workers: int, world_size: int) -> Iterator[Mapper]:
         job.set_result(function(clip))
         return job
 
-    def map_pooled(
-        function: Callable[[Any], Any], clips: Iterable[Any]
-    ) -> Iterator[tuple[Any, Any]]:
-        jobs = ((clip, submit(function, clip)) for clip in clips)
-        in_flight = deque(islice(jobs, 2 * workers))
-        while in_flight:
-            clip, job = in_flight.popleft()
-            yield clip, job.result()
-            in_flight.extend(islice(jobs, 1))
-
-    # spawned, not forked: this process may have threads and an open database
-    context = multiprocessing.get_context("spawn")
-    unrelated = set(multiprocessing.active_children())
-    with ProcessPoolExecutor(workers, context, _set_up_worker) as pool:
-        try:
-            yield map_pooled
-        except BaseException:  # do not wait for clips that will not be written
-            for process in set(multiprocessing.active_children()) - unrelated:
-                process.terminate()
-            raise
-
-
-def _set_up_worker() -> None:
-    """Set up a process that reads images: one thread each, and Ctrl-C is for the main process."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    cv2.setNumThreads(0)
-    exit_with_parent()
+    with open_pool(workers) as pool:
+        yield lambda function, clips: map_ahead(partial(submit, function), clips, 2 * workers)
 
 
 def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
@@ -284,23 +317,32 @@ def _insert_clips(
     database: sqlite3.Connection, results: Iterator[tuple[RawClip, EncodedClip]]
 ) -> None:
     """Append clips to the set, `CLIPS_PER_TRANSACTION` at a time."""
-    [number] = database.execute("SELECT count(*) FROM clips").fetchone()
-    [first_frame] = database.execute("SELECT coalesce(max(number), -1) + 1 FROM frames").fetchone()
     with progress_bar(None, "preparing", "frames") as progress:
         for result in results:
             with database:
                 database.execute("BEGIN")
-                for clip, encoded in chain([result], islice(results, CLIPS_PER_TRANSACTION - 1)):
-                    database.executemany("INSERT INTO skipped VALUES (?, ?)", encoded.skipped)
-                    if num_frames := len(encoded.rows):
-                        _insert_clip(database, clip, encoded, number, first_frame)
-                        number, first_frame = number + 1, first_frame + num_frames
-                        progress.update(num_frames)
+                progress.update(_append_clips(database, [result]))
+                if result[0].finding is None:  # or else the next clip may take a long search
+                    for other in islice(results, CLIPS_PER_TRANSACTION - 1):
+                        progress.update(_append_clips(database, [other]))
 
 
-def _insert_clip(
-    database: sqlite3.Connection, clip: RawClip, encoded: EncodedClip, number: int, first_frame: int
-) -> None:
+def _append_clips(
+    database: sqlite3.Connection, results: Iterable[tuple[RawClip, EncodedClip]]
+) -> int:
+    """Append clips within the caller's transaction; return the number of their frames."""
+    num_frames = 0
+    for clip, encoded in results:
+        database.executemany("INSERT INTO skipped VALUES (?, ?)", encoded.skipped)
+        if encoded.rows:
+            _insert_clip(database, clip, encoded)
+            num_frames += len(encoded.rows)
+    return num_frames
+
+
+def _insert_clip(database: sqlite3.Connection, clip: RawClip, encoded: EncodedClip) -> None:
+    [number] = database.execute("SELECT coalesce(max(number), -1) + 1 FROM clips").fetchone()
+    [first_frame] = database.execute("SELECT coalesce(max(number), -1) + 1 FROM frames").fetchone()
     for frame, (*columns, mask, camera) in enumerate(encoded.rows.drain(), first_frame):
         database.execute("INSERT INTO frames VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", (frame, *columns))
         if mask or camera:

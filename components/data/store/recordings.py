@@ -1,0 +1,138 @@
+"""Divide the recordings of a reader among processes, each of which searches and encodes one."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator, Sequence
+from copy import deepcopy
+from dataclasses import dataclass, field
+from functools import partial
+
+from components.data.store.encode import EncodedClip
+from registry.findings import Finding, collect_findings, format_line
+from registry.raw import RawClip
+from registry.runtime.progress import write_line
+from registry.runtime.workers import count_fitting_workers, map_ahead, open_pool
+
+# of a worker, with and without networks
+NETWORK_BYTES, SEARCH_BYTES = 1536 * 2**20, 512 * 2**20
+MAX_GPU_WORKERS = 2  # one decodes while the other computes; more would only fill the GPU
+JOBS_PER_WORKER = 4  # started ahead, so that a long recording leaves no worker idle
+
+Encoder = Callable[[RawClip], EncodedClip]
+
+_kept: Recordings | None = None  # by a worker from its first job, so that it loads networks once
+
+
+@dataclass
+class Outcome:
+    """What has come of one recording.
+
+    Attributes:
+        notes: for the user.
+        error: why it is left out, if it is.
+        clips: those that are encoded, and wait to be written.
+        shown: the findings that a worker has printed.
+    """
+
+    notes: list[str] = field(default_factory=list)
+    error: Exception | None = None
+    clips: list[tuple[RawClip, EncodedClip]] = field(default_factory=list)
+    shown: Sequence[str] = ()
+
+
+class Recordings(ABC):
+    """The recordings of a reader, which can be searched in any order and in any process."""
+
+    @abstractmethod
+    def __len__(self) -> int: ...
+
+    @abstractmethod
+    def describe_finder(self) -> tuple[str, bool]:
+        """Return the finder's name, and whether it may load networks."""
+
+    @abstractmethod
+    def labels(self, number: int) -> RawClip:
+        """Return a recording's name, file and labels as a clip, with their individuals' names."""
+
+    @abstractmethod
+    def search(self, number: int, outcome: Outcome) -> Iterator[RawClip]:
+        """Yield the clips of a recording, and then fill in the notes and the error."""
+
+    @abstractmethod
+    def report(self, outcomes: Sequence[Outcome]) -> None:
+        """Give the reader the outcomes of all recordings; raise an error if all have one."""
+
+
+def search_and_encode(recordings: Recordings, encode: Encoder, number: int) -> Outcome:
+    """Return the outcome of a recording, with its clips in a form that is cheap to send."""
+    outcome = Outcome()
+    for clip in recordings.search(number, outcome):
+        encoded = encode(clip)
+        encoded.rows.flush()  # a recording may have thousands of short clips
+        header = RawClip(
+            clip.name, None, clip.split, clip.identity, clip.file, finding=clip.finding
+        )
+        outcome.clips.append((header, encoded))
+    return outcome
+
+
+@contextlib.contextmanager
+def search_in_workers(
+    recordings: Recordings, encode: Encoder, numbers: Sequence[int], workers: int
+) -> Iterator[Iterator[tuple[int, Outcome]] | None]:
+    """Provide the numbers with their outcomes, in order; None if workers are of no use."""
+    workers = min(workers, len(numbers))
+    finder, has_networks = recordings.describe_finder()
+    device = _get_device() if has_networks and workers > 1 else None
+    may_use_gpu = device != "cpu" if device else shutil.which("nvidia-smi") is not None
+    if has_networks and may_use_gpu:
+        workers = min(workers, MAX_GPU_WORKERS)
+    workers = min(workers, count_fitting_workers(NETWORK_BYTES if has_networks else SEARCH_BYTES))
+    if workers > 1:
+        with open_pool(workers) as pool:
+            is_rebuilt = False
+            with contextlib.suppress(Exception):  # a user's class may fail in any way
+                unused = deepcopy(recordings)  # without the networks that this process may load
+                is_rebuilt = pool.submit(unused.describe_finder).result()[0] == finder
+            if is_rebuilt:
+                submit = partial(pool.submit, _work, unused, encode, device)
+                yield _collect_shown(map_ahead(submit, numbers, JOBS_PER_WORKER * workers))
+                return
+        message = "workers cannot rebuild the reader or its finder, so one process searches."
+        write_line(Finding("undivided_search", message, "note"))
+    yield None
+
+
+def _get_device() -> str | None:
+    """Return the device of this process; None if none was chosen and asking would import torch."""
+    module = sys.modules.get("registry.runtime.device")
+    return None if module is None else str(module.select_device())
+
+
+def _collect_shown(results: Iterator[tuple[int, Outcome]]) -> Iterator[tuple[int, Outcome]]:
+    for number, outcome in results:
+        for finding in outcome.shown:
+            format_line(finding)  # for --json
+        yield number, outcome
+
+
+def _work(recordings: Recordings, encode: Encoder, device: str | None, number: int) -> Outcome:
+    global _kept
+    _kept = _kept or recordings
+    with use_named_device(device), collect_findings() as shown:
+        outcome = search_and_encode(_kept, encode, number)
+    outcome.shown = shown
+    return outcome
+
+
+def use_named_device(name: str | None) -> contextlib.AbstractContextManager[object]:
+    """Return `use_device` of a name; for None, a context that does not import torch."""
+    if name is None:
+        return contextlib.nullcontext()
+    from registry.runtime.device import use_device
+
+    return use_device(name)
