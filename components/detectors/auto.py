@@ -113,7 +113,7 @@ def _has_one_background(footage: Footage) -> bool:
         return False
     if camera.is_static:
         return True
-    frames = footage.samples[:: max(len(footage.samples) // NUM_COMPARED_FRAMES, 1)]
+    frames = footage.picture_samples[:: max(len(footage.samples) // NUM_COMPARED_FRAMES, 1)]
     background = median_image(frames)
     shares = []
     for frame in frames:

@@ -13,6 +13,7 @@ import numpy as np
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.data.motion.bars import find_picture
 from components.data.motion.camera import (
     MAX_STATIC_SHIFT,
     MAX_STATIC_STEP,
@@ -33,6 +34,7 @@ from registry.type_aliases import Array
 NUM_STEP_PAIRS = 8  # pairs of consecutive frames that are compared; up to twice as many
 SLOW_PAN_FRAMES = 12  # between two frames that show a pan which consecutive ones hide
 STEP_PERCENTILE = 75
+NUM_BAR_FRAMES = 16
 
 
 class Footage:
@@ -55,6 +57,7 @@ class Footage:
         small: the downscaled frames.
         samples: evenly spaced ones of these (N, h, w, 3), of equal brightness; those of the first
             frame's size only.
+        picture: the rows and columns of a downscaled frame that lie within its bars, if any.
         has_one_size: whether all frames have the same size.
 
     Raises:
@@ -87,6 +90,9 @@ class Footage:
         except BaseException:
             self.close()
             raise
+        self.picture = slice(0, None), slice(0, None)
+        if self.num_frames and self.has_one_size:
+            self.picture = find_picture(list(samples[:: max(len(samples) // NUM_BAR_FRAMES, 1)]))
         self.samples = equalize_brightness(samples) if self.num_frames else samples
         self.camera = self._judge_camera() if self.num_frames else Camera()
 
@@ -104,6 +110,18 @@ class Footage:
         """Delete the temporary file of the downscaled frames."""
         self.small.close()
 
+    @property
+    def picture_samples(self) -> Array:
+        """The `samples` without their bars."""
+        rows, columns = self.picture
+        return self.samples[:, rows, columns]
+
+    @cached_property
+    def distinct_frames(self) -> list[int]:
+        """The numbers of the frames that do not just repeat their predecessor."""
+        cuts = set(self.camera.cuts)
+        return [t for t in range(self.num_frames) if t in cuts or not self._cuts.is_repeat(t)]
+
     @cached_property
     def camera_steps(self) -> Array:
         """The homographies (T, 3, 3) that take the background from each frame's predecessor to it.
@@ -112,12 +130,14 @@ class Footage:
         first frame, after a cut, and where the frames cannot be aligned.
         """
         steps = np.full((self.num_frames, 3, 3), np.nan)
-        pairs = track_progress(pairwise(self.small), self.num_frames - 1, "following the camera")
+        pictures = (frame[self.picture] for frame in self.small)
+        pairs = track_progress(pairwise(pictures), self.num_frames - 1, "following the camera")
         for t, pair in enumerate(pairs, 1):
             if t not in self.camera.cuts and (step := estimate_homography(*pair)) is not None:
                 steps[t] = step
         scale, offset = self.small.scale, (self.small.scale - 1) / 2
-        enlarge = np.array([[scale, 0, offset], [0, scale, offset], [0, 0, 1]])
+        top, left = (scale * lines.start + offset for lines in self.picture)
+        enlarge = np.array([[scale, 0, left], [0, scale, top], [0, 0, 1]])
         return np.asarray(enlarge @ steps @ np.linalg.inv(enlarge))
 
     def _iter_checked(self) -> Iterator[Array]:
@@ -133,29 +153,33 @@ class Footage:
     def _iter_surveyed(self) -> Iterator[Array]:
         """Yield the downscaled frames, and collect what tells of the camera."""
         recent: deque[Array] = deque(maxlen=SLOW_PAN_FRAMES)
-        stride = 1
+        stride, num_distinct = 1, 0
         for frame in track_progress(self.small.iter_gray_or_rgb(), None, "reading"):
             self.num_frames += 1
             if not self.has_one_size:
                 continue
-            if recent and self.num_frames % stride == 0:
+            yield frame
+            self._cuts.update(frame)
+            if self._cuts.is_repeat(self.num_frames - 1):
+                continue
+            num_distinct += 1
+            if recent and num_distinct % stride == 0:
                 self._triples.append((recent[0], recent[-1], frame))
                 if len(self._triples) == 2 * NUM_STEP_PAIRS:
                     self._triples, stride = self._triples[::2], 2 * stride
-            self._cuts.update(frame)
             recent.append(frame)
-            yield frame
 
     def _judge_camera(self) -> Camera:
         cuts = tuple(self._cuts.frames)
         if not self.has_one_size or are_photographs(len(cuts), self.num_frames - 1):
             return Camera(cuts=range(1, self.num_frames), takes_photographs=True)
-        shift = camera_motion(self.samples)
-        if shift > MAX_STATIC_SHIFT or keeps_its_scene(self.samples):
+        samples = self.picture_samples
+        shift = camera_motion(samples)
+        if shift > MAX_STATIC_SHIFT or keeps_its_scene(samples):
             return Camera(moves=shift > MAX_STATIC_SHIFT, shift=shift, cuts=cuts)
         # A fast or a long pan leaves distant frames nothing in common, so compare nearer ones.
-        triples = [tuple(map(expand_gray, triple)) for triple in self._triples]
-        neighbours = list(pairwise(self.samples))
+        triples = [[expand_gray(each[self.picture]) for each in triple] for triple in self._triples]
+        neighbours = list(pairwise(samples))
         for pairs, limit in (
             ([(previous, frame) for _, previous, frame in triples], MAX_STATIC_STEP),
             ([(earlier, frame) for earlier, _, frame in triples], MAX_STATIC_SHIFT),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -104,18 +105,34 @@ def _choose_frames(
 
 
 def _add_motion(keyframes: Sequence[Keyframe], footage: Footage) -> None:
-    gap = max(round(MOTION_SECONDS * footage.fps), 1)
-    pending = deque(keyframes)
-    recent: deque[Array] = deque(maxlen=2 * gap + 1)
+    numbers = footage.distinct_frames  # the indices below count these
+    gap = max(round(MOTION_SECONDS * footage.fps * len(numbers) / max(footage.num_frames, 1)), 1)
+    pending = deque((bisect_right(numbers, each.number) - 1, each) for each in keyframes)
+    recent: dict[int, Array] = {}
     frames = track_progress(footage.small, footage.num_frames, "measuring motion")
     for t, frame in enumerate(frames):
-        recent.append(frame)
-        while pending and min(pending[0].number + gap, footage.num_frames - 1) <= t:
-            keyframe = pending.popleft()
-            others = (keyframe.number - gap, keyframe.number + gap)
-            neighbours = [recent[other - t - 1] for other in others if other in keyframe.shot]
+        latest = bisect_right(numbers, t) - 1
+        recent.setdefault(latest, frame)
+        recent.pop(latest - 2 * gap - 1, None)
+        while pending and min(pending[0][0] + gap, len(numbers) - 1) <= latest:
+            index, keyframe = pending.popleft()
+            others = (other for other in (index - gap, index + gap) if other in recent)
+            neighbours = [recent[other] for other in others if numbers[other] in keyframe.shot]
             if neighbours:
-                keyframe.moving = _find_moving(recent[keyframe.number - t - 1], neighbours)
+                keyframe.moving = _find_moving_within(footage.picture, recent[index], neighbours)
+
+
+def _find_moving_within(
+    picture: tuple[slice, slice], frame: Array, neighbours: Sequence[Array]
+) -> Array:
+    """Return `_find_moving` of the picture, with bars in which nothing moves."""
+    inside = frame[picture]
+    moving = _find_moving(inside, [each[picture] for each in neighbours])
+    if inside.shape == frame.shape:
+        return moving
+    whole = np.zeros(frame.shape[:2], np.uint8)
+    whole[picture] = cv2.resize(moving, inside.shape[1::-1], interpolation=cv2.INTER_NEAREST)
+    return whole
 
 
 def _find_moving(frame: Array, neighbours: Sequence[Array]) -> Array:
