@@ -31,6 +31,7 @@ MIN_COLOUR = 2.0  # grey levels by which the hue varies over a frame; a lab's ca
 # Lengths of what moves before a static camera, as shares of the frame's shorter side.
 SMALL_LENGTH = 0.3  # below it, no network is asked
 LARGE_LENGTH = 0.7  # above it, a subject hides its own background
+MAX_TRACKS_PER_SECOND = 2  # more may be fragments of one body, such as a speaker's hands
 LENGTH_PERCENTILE = 90
 MAX_LISTED_SHOTS = 3
 OFFLINE = (
@@ -98,7 +99,7 @@ class Tracked:
         """
         static = self._label_free.find_static(footage)
         length = _measure_length(static, footage)
-        if static and (length < SMALL_LENGTH or _is_monochrome(footage) or is_tiny(footage)):
+        if static and _needs_no_network(static, footage):
             return self._find_without_labels(footage, static)
         if not self._has_weights:
             found = self._find_without_labels(footage, static)
@@ -160,17 +161,25 @@ class Tracked:
         return VideoSegmenter(self.segmenter, self.input_size)
 
 
+def _needs_no_network(static: Subjects, footage: Footage) -> bool:
+    """Return whether a static camera's recording is like a laboratory's, or has too few pixels."""
+    seconds = max(footage.num_frames / footage.fps, 1)
+    is_steady = len(static.tracks) <= MAX_TRACKS_PER_SECOND * seconds
+    has_small_subjects = is_steady and _measure_length(static, footage) < SMALL_LENGTH
+    return has_small_subjects or _is_monochrome(footage) or is_tiny(footage)
+
+
 def _measure_length(static: Subjects | None, footage: Footage) -> float:
     """Return the length of the longest subject that motion shows; infinite without a sure one."""
     if static is None or static.doubt or not static.tracks:
         return np.inf
     lengths = np.concatenate([track.boxes[:, 2:].max(axis=1) for track in static.tracks])
-    side = min(footage.samples.shape[1:3]) * footage.small.scale
+    side = min(footage.picture_samples.shape[1:3]) * footage.small.scale
     return float(np.nanpercentile(lengths, LENGTH_PERCENTILE) / side)
 
 
 def _is_monochrome(footage: Footage) -> bool:
-    frame = footage.samples[len(footage.samples) // 2].astype(np.float32)
+    frame = footage.picture_samples[len(footage.picture_samples) // 2].astype(np.float32)
     hues = frame - frame.mean(axis=-1, keepdims=True)
     return bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
 

@@ -63,7 +63,7 @@ def follow_subject(
 
 def _start(segmenter: Any, keyframe: Keyframe, prompts: Sequence[Prompt]) -> Mask | None:
     box = next((prompt.box for prompt in prompts if not prompt.is_point), None)
-    image, window = _cut(keyframe, _widen(box, MARGIN, keyframe) if box else keyframe.window)
+    image, window = keyframe.cut(_widen(box, MARGIN, keyframe) if box else keyframe.window)
 
     def in_window(xy: Any) -> Array:
         return np.subtract(xy, window[:2]) / window[2:]
@@ -81,7 +81,7 @@ def _find_near(
     segmenter: Any, keyframe: Keyframe, box: Box, step: int, is_lost: bool
 ) -> Mask | None:
     def look(around: Box, margin: float) -> Mask | None:
-        image, window = _cut(keyframe, _widen(around, margin, keyframe))
+        image, window = keyframe.cut(_widen(around, margin, keyframe))
         return _to_mask(segmenter.follow(image, step), window)
 
     mask = None if is_lost else look(box, MARGIN)
@@ -106,17 +106,6 @@ def _widen(box: Box, margin: float, keyframe: Keyframe) -> Box:
     return left - extra, top - extra, width + 2 * extra, height + 2 * extra
 
 
-def _cut(keyframe: Keyframe, window: Box) -> tuple[Array, Box]:
-    """Return the part of a window that lies in a keyframe, as an image and as a box."""
-    image = keyframe.image()
-    size = np.array(image.shape[1::-1])
-    scale = size / keyframe.size
-    start = np.floor(scale * window[:2]).clip(0, size - 1).astype(int)
-    end = np.ceil(scale * np.add(window[:2], window[2:])).clip(start + 1, size).astype(int)
-    box = np.concatenate((start / scale, (end - start) / scale))
-    return image[start[1] : end[1], start[0] : end[0]], tuple(box.tolist())
-
-
 def _to_mask(logits: Array, window: Box) -> Mask | None:
     if logits.max() <= 0:
         return None
@@ -126,9 +115,10 @@ def _to_mask(logits: Array, window: Box) -> Mask | None:
 
 
 def _is_cut_off(mask: Mask, keyframe: Keyframe) -> bool:
-    """Return whether a mask touches a side of its window beyond which the frame goes on."""
+    """Return whether a mask touches a side of its window beyond which the picture goes on."""
     pixels = mask.pixels
     left, top, width, height = mask.window
     sides = pixels[:, 0], pixels[0], pixels[:, -1], pixels[-1]
-    beyond = left, top, keyframe.size[0] - left - width, keyframe.size[1] - top - height
+    x, y, full_width, full_height = keyframe.picture or keyframe.window
+    beyond = left - x, top - y, x + full_width - left - width, y + full_height - top - height
     return any(side.any() and length >= 1 for side, length in zip(sides, beyond))

@@ -28,7 +28,7 @@ from components.data.motion.frame_cache import DownscaledFrames
 from components.data.motion.lighting import equalize_brightness
 from components.data.subjects.selection import Selection
 from registry.runtime.progress import track_progress
-from registry.subjects import Camera, Prompt
+from registry.subjects import Box, Camera, Prompt
 from registry.type_aliases import Array
 
 NUM_STEP_PAIRS = 8  # pairs of consecutive frames that are compared; up to twice as many
@@ -105,6 +105,14 @@ class Footage:
         other.selection = Selection({1: [prompt]})
         other.prompt = prompt
         return other
+
+    @property
+    def picture_box(self) -> Box:
+        """The box of `picture` in pixels of the original frames."""
+        rows, columns = self.picture
+        height, width = self.picture_samples.shape[1:3]
+        scale = self.small.scale
+        return scale * columns.start, scale * rows.start, scale * width, scale * height
 
     def close(self) -> None:
         """Delete the temporary file of the downscaled frames."""

@@ -14,7 +14,9 @@ import numpy as np
 
 from components.data.motion.optical_flow import dense_flow, pixel_grid
 from components.data.subjects.footage import Footage
+from registry.pickles import opens_old_pickles
 from registry.runtime.progress import track_progress
+from registry.subjects import Box
 from registry.type_aliases import Array
 
 WORKING_SIZE = 960  # pixels of the longer side, to which larger frames are shrunk
@@ -28,6 +30,7 @@ MOTION_OVER_MEDIAN = 3.0  # what moves has at least so many times the background
 MOTION_OF_FASTEST = 0.25  # and this share of the speed of the fastest pixels
 
 
+@opens_old_pickles
 @dataclass(slots=True)
 class Keyframe:
     """One frame, shrunk to the working size and compressed.
@@ -39,6 +42,7 @@ class Keyframe:
         encoded: the image as a JPEG file.
         moving: (h, w) uint8, 255 where something moves against the background; None if there is
             no neighbouring frame.
+        picture: the box within the frame's bars; None unless the camera moves.
     """
 
     number: int
@@ -46,6 +50,7 @@ class Keyframe:
     size: tuple[int, int]
     encoded: Array
     moving: Array | None = None
+    picture: Box | None = None
 
     @property
     def window(self) -> tuple[float, float, float, float]:
@@ -55,6 +60,19 @@ class Keyframe:
     def image(self) -> Array:
         """Return the image (h, w, 3) uint8 RGB."""
         return np.asarray(cv2.imdecode(self.encoded, cv2.IMREAD_COLOR))
+
+    def cut(self, window: Box) -> tuple[Array, Box]:
+        """Return the part of a window that lies in the picture, as an image and as a box."""
+        image = self.image()
+        size = np.array(image.shape[1::-1])
+        scale = size / self.size
+        boxes = np.array([window, self.picture or self.window])
+        start = scale * boxes[:, :2].max(axis=0)
+        end = scale * (boxes[:, :2] + boxes[:, 2:]).min(axis=0)
+        start = np.floor(start).clip(0, size - 1).astype(int)
+        end = np.ceil(end).clip(start + 1, size).astype(int)
+        box = np.concatenate((start / scale, (end - start) / scale))
+        return image[start[1] : end[1], start[0] : end[0]], tuple(box.tolist())
 
 
 def read_keyframes(
@@ -75,6 +93,8 @@ def read_keyframes(
             keyframes.append(Keyframe(t, shots[t], frame.shape[1::-1], encoded))
     if not footage.camera.takes_photographs:
         _add_motion(keyframes, footage)
+        for keyframe in keyframes if footage.camera.moves else ():  # or they may be a plain wall
+            keyframe.picture = footage.picture_box
     return keyframes
 
 

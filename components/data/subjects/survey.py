@@ -102,7 +102,7 @@ class Survey:
     def _look(self, keyframe: Keyframe) -> list[_Sighting]:
         """Return the distinct detections of a keyframe, the best first."""
         if keyframe.number not in self._sightings:
-            detections = self._detector.detect(keyframe.image(), keyframe.window)
+            detections = self._detector.detect(*keyframe.cut(keyframe.window))
             rows = sorted((_rate(each, keyframe) for each in detections), key=lambda r: -r.score)
             self._sightings[keyframe.number] = [
                 row for i, row in enumerate(rows) if not any(_repeats(row, r) for r in rows[:i])

@@ -109,8 +109,8 @@ def jumps_often(masks: Sequence[Mask | None]) -> bool:
 
 def _is_at_border(boxes: Array, footage: Footage) -> Array:
     """Return for each of boxes (N, 4) whether its subject may be leaving the picture."""
-    size = footage.small.scale * np.array(footage.samples.shape[2:0:-1])
-    margins = np.hstack((boxes[:, :2], size - boxes[:, :2] - boxes[:, 2:]))
+    corner, size = np.reshape(footage.picture_box, (2, 2))
+    margins = np.hstack((boxes[:, :2] - corner, corner + size - boxes[:, :2] - boxes[:, 2:]))
     return np.asarray(margins.min(axis=1) < BORDER_SHARE * size.min())
 
 
