@@ -174,7 +174,7 @@ def _undo(
         given["train"] |= {k: optimizer.pop(k) for k in ("betas", "weight_decay") if k in optimizer}
     shipped = [each for name in correction.configs for each in _read_shipped(name, given, stored)]
     bases = [each for each in shipped if _is_ablation(given, each)]
-    untouched = [key for key in keys if any(_get(given, key) == _get(b, key) for b in bases)]
+    untouched = [key for key in keys if any(_is_as_begun(key, given, b, stored) for b in bases)]
     if signs.isdisjoint(untouched):
         return cfg
     for key in untouched:
@@ -191,6 +191,16 @@ def _shows_former(correction: Correction, key: str, given: Any, stored: Any) -> 
         return False
     files = (UNCORRECTED_DIR / f"{name}.py" for name in correction.configs)
     return any(value == _get(read_config(file, {}), key) for file in files)
+
+
+def _is_as_begun(key: str, given: Any, base: Any, stored: Any) -> bool:
+    """Return whether a key has the base's value, but for options within it that the run has too."""
+    ours = _get(given, key)
+    theirs = _get(base, key)
+    if not (isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs)):
+        return bool(ours == theirs)
+    leaves = [(k, v) for k, v in walk(ours, f"{key}.") if not isinstance(v, (dict, list))]
+    return all(value in (_get(base, k), _get(stored, k)) for k, value in leaves)
 
 
 def _is_ablation(cfg: Mapping[str, Any], base: Mapping[str, Any]) -> bool:

@@ -30,6 +30,14 @@ def test_the_same_options_give_the_stored_run(name):
     assert without_corrections(cfg, cfg) is cfg
 
 
+@pytest.mark.parametrize("name", ["dve_celeba", "sanchez_celeba"])
+def test_an_option_within_replaced_transforms_gives_the_stored_run(name):
+    options = {"data.transforms.0.driving_warp.type": "warps/similarity"}
+    cfg = load_config(name, options)
+    assert config_difference(load_config(RELEASED[name], options), cfg, whole_run=True) is None
+    assert config_difference(RELEASED[name], cfg, whole_run=True) == "data.transforms"
+
+
 @pytest.mark.parametrize(
     ("name", "options", "key"),
     [

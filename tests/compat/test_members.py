@@ -20,6 +20,8 @@ PER_CLIP = "it exists only while one clip is drawn, and no model holds it"
 NEVER_PICKLED = {
     "components._compat.rendering:ReleasedRendering": "it exists only while a command draws",
     "components.data.media.decoder:VideoDecoder": "it holds an open file",
+    "components.data.motion.cuts:CutDetector": "it exists only while a recording is read",
+    "components.data.subjects.footage:Footage": "it holds a temporary file",
     "components.layers.networks.int8_unet:Int8UNet": "its packed weights cannot be pickled",
     "components.layers.pretrained.low_precision:LastConversion": "it is pickled without its state",
     "components.pipelines.portrait:_ClipDriver": PER_CLIP,
@@ -28,6 +30,7 @@ NEVER_PICKLED = {
     "components.steps.face_tracking:TrackedFace": PER_CLIP,
     "components.steps.head_warping:HeadWarper": PER_CLIP,
     "registry.training.job:Job": "a run is stored as its checkpoint",
+    "zoo.inference.chain.cuts:CutFinder": "it existed only within a call of predict",
     "zoo.inference.chain.resume_file:ResumeFile": "it exists only within a call of predict",
     "zoo.inference.chain.zoom:_Scorer": "it exists only while a zoom is chosen",
 }

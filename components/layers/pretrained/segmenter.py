@@ -40,6 +40,8 @@ class Segmenter:
         ConfigError: the files are unavailable, or hold no SAM 2.
     """
 
+    image_size = CPU_SIZE
+
     def __init__(self, source: str, image_size: int | None = None) -> None:
         self.image_size = image_size or choose_size(CPU_SIZE)
         folder = fetch_model(source, KIND)

@@ -90,7 +90,8 @@ def test_the_frames_without_the_subject_are_left_out_and_named():
     frames, masks = shot(41, pan=2, present={*range(9), *range(32, 41)})
     found = find(frames)
     assert [track.frames for track in found.tracks] == [range(9), range(32, 41)]
-    assert found.notes[-1].endswith("they are left out: frames 9-31.")
+    assert found.notes[-2].endswith("they are left out: frames 9-31.")
+    assert found.notes[-1].code == "subject_may_differ"
     assert ious(found, masks).min() > 0.8
 
 
