@@ -14,12 +14,14 @@ from PIL import Image
 from components.data.media.frame_iterators import list_images
 from components.data.subjects.footage import Footage
 from components.data.subjects.tracks import describe_missing, link_masks
+from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Mask, Subjects
 from registry.type_aliases import Array
 
 MAX_SUBJECTS = 32  # a mask with more values is one subject with soft edges
 MAX_ASPECT_ERROR = 0.03
+WHITE = 255
 VOID = 255  # in a palette, as in DAVIS and PASCAL VOC: pixels that nobody has labelled
 
 
@@ -65,6 +67,12 @@ class MaskFiles:
                 "for each frame, with the subject in white on black."
             )
         notes = describe_missing(tracks, footage)
+        for number in set(range(1, len(masks) + 1)) - {track.subject for track in tracks}:
+            message = "subject {number} of the masks is only seen briefly, and is left out."
+            notes.append(Finding("brief_subject", message, number=number))
+        if min(files) == 1:
+            message = "'{file}' is taken for the second frame, since frames count from 0."
+            notes.append(Finding("masks_from_one", message, file=files[1]))
         return Subjects(tracks=tracks, notes=notes, supervision="given masks")
 
     def check_recordings(self, recordings: Sequence[Path], regions: object) -> None:
@@ -132,19 +140,21 @@ def _read_masks(file: Path, frame: Array) -> Iterator[tuple[int, Mask]]:
 def _to_values(image: Image.Image) -> Array:
     """Return a number (H, W) for the subject of each pixel, and 0 for the background."""
     if image.mode == "P":
-        values = np.asarray(image)
-        has_others = ((values > 0) & (values < VOID)).any()
-        return np.where(values == VOID, 0, values) if has_others else values
-    channels = np.atleast_3d(np.asarray(image)).astype(np.int64)
+        indices = np.asarray(image)
+        colours = np.asarray(image.convert("RGBA"))
+        is_void = (indices == VOID) & (len(np.unique(indices)) > 2)
+        is_blank = is_void | (colours[..., -1] == 0)
+        channels = np.where(is_blank[..., None], 0, colours[..., :3])
+    else:
+        channels = np.atleast_3d(np.asarray(image.convert("L") if image.mode == "1" else image))
     if "A" in image.getbands():
-        alpha = channels[..., -1]
-        channels = alpha[..., None] if alpha.min() == 0 else channels[..., :-1]
-    values = channels @ 256 ** np.arange(channels.shape[-1])
-    if not _is_soft(values):
-        return np.asarray(values)
-    brightness = channels.max(axis=-1)
-    white = 256 ** channels.shape[-1] - 1
-    return np.asarray(white * (2 * brightness > brightness.max()))
+        alpha = channels[..., -1:]
+        channels = alpha if alpha.min() == 0 else channels[..., :-1]
+    brightness = channels.max(axis=-1).astype(np.int64)
+    is_grey = brightness == channels.min(axis=-1)
+    # colours come after all greys, in the order of DAVIS's palette
+    values = np.where(is_grey, brightness, channels @ 256 ** np.arange(1, channels.shape[-1] + 1))
+    return WHITE * (2 * brightness > brightness.max()) if _is_soft(values) else values
 
 
 def _is_soft(values: Array) -> bool:

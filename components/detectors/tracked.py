@@ -13,6 +13,7 @@ import numpy as np
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, follow_boxes
 from components.data.subjects.find import POINTING_HINT, find_selected, select_tracks
+from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_keyframes
 from components.data.subjects.shot_search import ShotSearch
@@ -23,7 +24,7 @@ from components.detectors.sam2 import SAM2_TINY, check_input_size
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.runtime.progress import progress_bar, write_line
-from registry.subjects import Candidate, Subjects, SubjectTrack
+from registry.subjects import Box, Candidate, Subjects, SubjectTrack
 
 DETR = "hf:facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
 ANIMALS = ("bird", "cat", "dog", "horse", "sheep", "cow", "elephant", "bear", "zebra", "giraffe")
@@ -35,8 +36,8 @@ MAX_TRACKS_PER_SECOND = 2  # more may be fragments of one body, such as a speake
 LENGTH_PERCENTILE = 90
 MAX_LISTED_SHOTS = 3
 OFFLINE = (
-    "DETR and SAM 2 would find the subject better, but their weights are not cached and the Hub is "
-    "out of reach, so --finder auto is used. Connect once, and repeat this with another --out."
+    "DETR and SAM 2 would find the subject better, but their weights were not cached and the Hub "
+    "was out of reach, so auto was used. Connect once, and repeat this with another --out."
 )
 
 
@@ -87,7 +88,7 @@ class Tracked:
         self.interval = interval
         self.max_interval = max_interval
         self.input_size = check_input_size(input_size)
-        self._label_free = Auto()
+        self._label_free: Any = Auto()
         self.candidates = self._label_free.candidates
 
     def find(self, footage: Footage) -> Subjects:
@@ -105,7 +106,7 @@ class Tracked:
             found = self._find_without_labels(footage, static)
             return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
-        survey = Survey(self._detector, self._suggest)
+        survey = Survey(self._detector, self._suggest, self._measure_stability)
         is_settled = static and not static.doubt and (length < LARGE_LENGTH or not static.tracks)
         if is_settled and not survey.knows_subject(keyframes):
             return self._find_without_labels(footage, static)
@@ -121,6 +122,9 @@ class Tracked:
         if static is None:
             return find_selected(self._label_free, footage)
         return select_tracks(self._label_free.improve(static, footage), footage)
+
+    def _measure_stability(self, keyframe: Keyframe, box: Box) -> float:
+        return measure_stability(self._segmenter, keyframe, box)
 
     def _suggest(self, keyframes: Sequence[Keyframe], prompt: Any) -> Any:
         """Return the rough masks of the label-free cues; none if DINOv2 cannot be downloaded."""
@@ -228,6 +232,9 @@ def _describe_choice(search: ShotSearch, footage: Footage) -> list[Finding]:
         places = format_frames([shot[0].frame for shot in shots])
         findings.append(Finding("unprompted_shot", message, places=places))
     crowded = [shot for shot in shots if len(shot) > 1]
+    if crowded and len(shots) > 1 and not footage.camera.takes_photographs:
+        message = "subjects are numbered in each shot, so a number may pass to another at a cut."
+        findings.append(Finding("numbered_by_shot", message))
     for shot in crowded[:MAX_LISTED_SHOTS]:
         names = ", ".join(_describe_candidate(each, each.number in search.masks) for each in shot)
         hint = "" if footage.selection else " Choose with --subject NUMBER, or --subject all."
@@ -242,5 +249,5 @@ def _describe_choice(search: ShotSearch, footage: Footage) -> list[Finding]:
 
 def _describe_candidate(candidate: Candidate, is_taken: bool) -> str:
     x, y = box_centers(candidate.box)
-    text = f"{candidate.number} {candidate.label} at {x:.0f},{y:.0f}@{candidate.frame}"
+    text = f"#{candidate.number} {candidate.label} at {x:.0f},{y:.0f}@{candidate.frame}"
     return f"{text} (taken)" if is_taken else text

@@ -34,6 +34,7 @@ from components.data.store.recordings import Outcome, Recordings
 from components.data.subjects.find import (
     DEFAULT_FINDER,
     FILE_FINDER,
+    LABEL_FREE_FINDER,
     MOTION_FINDER,
     find_subjects,
     finder_name,
@@ -64,7 +65,10 @@ class _Search(NamedTuple):
 @READERS.register_module("readers/video")
 @fills_old_pickles(
     _finder=None,
-    _selections=lambda _: {},
+    _prompt=None,
+    _selections=lambda old: {_source_path(old.recordings[0]): old._prompt},
+    default_finder=LABEL_FREE_FINDER,
+    earlier_crops=lambda _: {},
     _default_finders=lambda _: {},
     earlier_finders=lambda _: {},
 )
@@ -94,6 +98,7 @@ class Video:
         notes: skipped files, and warnings about each recording once `clips` has reached it.
         left_out: the recordings that cannot be used, which the notes also name.
         earlier_finders: by file, the finder with which a set already holds a recording.
+        earlier_crops: by file, the first frame's name and the crops (T, 4) of each of its clips.
 
     Raises:
         FileNotFoundError: there is no video or image.
@@ -110,7 +115,6 @@ class Video:
     flip_pairs = ()
     keypoint_names: tuple[str, ...] = ()
     own_recordings = True
-    default_finder = DEFAULT_FINDER
 
     def __init__(
         self,
@@ -127,7 +131,9 @@ class Video:
     ) -> None:
         self._finder = finder
         self._default_finders: dict[str, SubjectFinder] = {}
+        self.default_finder = DEFAULT_FINDER
         self.earlier_finders: dict[str, str] = {}
+        self.earlier_crops: dict[str, list[tuple[str, Array]]] = {}
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.regions = None if regions is None else _load_regions(regions, autocrop)
         self.notes: list[str] = []
@@ -271,7 +277,10 @@ class Video:
         if not self.autocrop:
             return [_Search(Subjects(), sum(1 for _ in read()))]
         fps = _get_fps(clip)
-        earlier = self.earlier_finders.get(_source_fields(clip, ())["file"])
+        file = _source_fields(clip, ())["file"]
+        earlier = self.earlier_finders.get(file)
+        if earlier and earlier != MOTION_FINDER and file in self.earlier_crops and not self.regions:
+            return [_recall_search(clip, self.earlier_crops[file], earlier, sum(1 for _ in read()))]
         default = MOTION_FINDER if self.regions else earlier or self.default_finder
         finder = self._finder or self._get_default_finder(default)
         searches = [
@@ -464,6 +473,15 @@ class _Recordings(Recordings):
             if outcome.error is not None:
                 left_out.errors[_source_fields(clip, ())["file"]] = outcome.error
         self.reader._report_left_out(left_out)
+
+
+def _recall_search(
+    clip: Clip, crops: Sequence[tuple[str, Array]], finder: str, num_frames: int
+) -> _Search:
+    """Return the stored crops as a search, which networks need not repeat exactly."""
+    names = _source_fields(clip, range(num_frames))["frames"]
+    tracks = [SubjectTrack(start=names.index(name), boxes=own, crops=own) for name, own in crops]
+    return _Search(Subjects(tracks=tracks, finder=finder), num_frames)
 
 
 def _get_fps(clip: Clip) -> float:

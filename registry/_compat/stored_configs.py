@@ -27,7 +27,7 @@ Config = Mapping[str, Any]
 # These took effect in 0.5.0, whose checkpoints are the first with an item "hooks".
 FORMERLY_IGNORED = ("param_scheduler", "custom_hooks")
 IGNORED = "{key}: this run began when that key had no effect, and goes on without it"
-RETUNED = "this run began with an earlier version of its config, and keeps those settings"
+EARLIER_VERSION = "this run began with an earlier version of its config, and keeps those settings"
 # Each takes the command's config and the run's, and returns the first unless it has changed it.
 MESSAGES: dict[Callable[[Config, Config], Config], str] = {
     with_stored_skeleton: (
@@ -38,11 +38,11 @@ MESSAGES: dict[Callable[[Config, Config], Config], str] = {
         "ones, train in a new folder"
     ),
     with_stored_losses: "losses: this run began with a random VGG, and keeps it",
-    former_recipe.without_second_view: RETUNED,
+    former_recipe.without_second_view: EARLIER_VERSION,
     with_stored_sizes: (
         "model: this run began with other sizes than are now worked out for it, and keeps them"
     ),
-    former_recipe.with_stored_recipe: RETUNED,
+    former_recipe.with_stored_recipe: EARLIER_VERSION,
 }
 
 

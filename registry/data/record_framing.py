@@ -90,7 +90,7 @@ def measure_size(dataset: Any, transforms: Sequence[Any] = ()) -> Framing:
     return {"image_size": list(size) if isinstance(size, tuple) else size}
 
 
-def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[str]:
+def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[Finding]:
     """Return a warning for each built dataset whose frames are not made as they should be."""
     lines = []
     for name in ("train", *SCORED_SPLITS):

@@ -22,7 +22,7 @@ from components.visualization.images import write_png
 from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
 from registry.pickles import opens_old_pickles
-from registry.runtime.device import fast_bfloat16, select_device
+from registry.runtime.device import fast_bfloat16, select_device, use_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
@@ -425,7 +425,8 @@ def _crop_and_open(
     size = max(as_pair(predictor.preprocess.image_size))  # a prepared set holds squares
     warn_if_transparent(predictor.model, path, None, "--crop")
     search = predictor.regions, predictor.finder, predictor.subject
-    errors = crop_recording(path, crops, size, predictor.crop_scale, *search)
+    with use_device(str(next(predictor.model.parameters()).device)):
+        errors = crop_recording(path, crops, size, predictor.crop_scale, *search)
     for name, error in errors.items():
         with (left_out or LeftOut(OSError, ValueError)).trying(name):
             raise error

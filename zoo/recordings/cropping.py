@@ -14,7 +14,8 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import report_skipped
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
-from components.data.subjects.find import LABEL_FREE_FINDER, finder_config
+from components.data.subjects.find import DEFAULT_FINDER, LABEL_FREE_FINDER, finder_config
+from registry.findings import Finding
 from registry.io.atomic import atomic_write
 from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
@@ -75,6 +76,10 @@ def crop_recording(
                 write_line(note)
     else:  # the reader names what it skips only while it is read
         report_skipped(path, read)
+        names = ", ".join(store.finders)
+        if options.get("finder", {}).get("type") == DEFAULT_FINDER and DEFAULT_FINDER not in names:
+            message = "'{folder}' has crops by {finder}. If it was made offline, delete it."
+            write_line(Finding("other_finder", message, "note", folder=folder, finder=names))
     errors = dict(reader.left_out.errors)
     cropped = set(map(store.file, range(len(store.lengths))))
     for file in (str(_recording_path(clip).absolute()) for clip in reader.recordings):

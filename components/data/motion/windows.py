@@ -134,7 +134,9 @@ def remove_specks(pixels: Array) -> Array:
     """Return a mask (h, w) bool without the parts that are far smaller than its largest."""
     _, parts, statistics, _ = cv2.connectedComponentsWithStats(pixels.astype(np.uint8))
     areas = statistics[:, cv2.CC_STAT_AREA]
-    return np.asarray(pixels & (areas[parts] >= MIN_PART_AREA * areas[1:].max(initial=0)))
+    return np.asarray(
+        pixels & (areas[parts.astype(int)] >= MIN_PART_AREA * areas[1:].max(initial=0))
+    )
 
 
 def mask_box(pixels: Array, window: Sequence[float]) -> Box | None:

@@ -97,7 +97,7 @@ def search_in_workers(
             is_rebuilt = False
             with contextlib.suppress(Exception):  # a user's class may fail in any way
                 unused = deepcopy(recordings)  # without the networks that this process may load
-                is_rebuilt = pool.submit(unused.describe_finder).result()[0] == finder
+                is_rebuilt = pool.submit(partial(unused.describe_finder)).result()[0] == finder
             if is_rebuilt:
                 submit = partial(pool.submit, _work, unused, encode, device)
                 yield _collect_shown(map_ahead(submit, numbers, JOBS_PER_WORKER * workers))

@@ -48,3 +48,20 @@ def read_finders(database: sqlite3.Connection) -> dict[str, str]:
         else:  # also a clip that is cut around labels, which says nothing of its recording
             finders.setdefault(file, MOTION_FINDER)
     return finders
+
+
+def read_crops(database: sqlite3.Connection) -> dict[str, list[tuple[str, Array]]]:
+    """Return by file the first frame's name and the crops (T, 4) of each clip that a finder cut.
+
+    Only finished recordings are listed, and none from which a frame was skipped.
+    """
+    clips = """SELECT file, first, frames FROM clips JOIN findings ON clip = number
+               WHERE file IN (SELECT file FROM searches) AND file NOT IN
+               (SELECT file FROM clips c JOIN skipped s ON instr(s.name, c.name || '/') = 1)
+               ORDER BY number"""
+    frames = 'SELECT name, "left", top, width, height FROM frames WHERE number BETWEEN ? AND ?'
+    crops: dict[str, list[tuple[str, Array]]] = {}
+    for file, first, length in database.execute(clips).fetchall():
+        names, *columns = zip(*database.execute(frames, (first, first + length - 1)))
+        crops.setdefault(file, []).append((names[0], np.array(columns, float).T))
+    return crops

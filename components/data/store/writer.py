@@ -37,7 +37,8 @@ from components.data.store.recordings import (
 )
 from components.data.store.repeat import Comparison
 from components.data.store.searches import adopt_searches, record_search
-from components.data.store.subject_tables import read_finders
+from components.data.store.subject_tables import read_crops, read_finders
+from components.data.subjects.find import LABEL_FREE_FINDER
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
@@ -134,8 +135,8 @@ def prepare(
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
-            if hasattr(reader, "earlier_finders"):  # so that the clips of the set come out again
-                reader.earlier_finders = read_finders(database)
+            if hasattr(reader, "earlier_finders"):
+                _recall_crops(reader, database)
             comparison = Comparison(database, out, reader.own_recordings)
             repeated = []
             with _spool_folder(spool_dir):
@@ -176,12 +177,21 @@ def prepare(
     return PrepareResult(count, frames, count - num_existing, skipped)
 
 
+def _recall_crops(reader: Any, database: sqlite3.Connection) -> None:
+    """Tell a reader of videos what the set holds, so that its clips come out again."""
+    adopt_searches(database)
+    reader.earlier_finders = read_finders(database)
+    if reader.keypoint_names:  # only changed labels make it return to a finished recording
+        reader.earlier_crops = read_crops(database)
+    if not _has_key(database, "release"):
+        reader.default_finder = LABEL_FREE_FINDER
+
+
 def _add_recordings(
     comparison: Comparison, recordings: Recordings, encode: Encoder, workers: int, world_size: int
 ) -> list[tuple[RawClip, list[str]]]:
     """Commit each unfinished recording; return the labels and notes of those searched again."""
     database = comparison.database
-    adopt_searches(database)
     labels = [recordings.labels(number) for number in range(len(recordings))]
     recalled = [comparison.recall(each) for each in labels]
     outcomes = [Outcome(notes or []) for notes in recalled]

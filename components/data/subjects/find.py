@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import count, pairwise, repeat
 from typing import Any
 
 import numpy as np
@@ -80,10 +81,14 @@ def select_tracks(found: Subjects, footage: Footage) -> Subjects:
     selection = footage.selection
     if not selection.numbers or selection.takes_all:
         return found
-    numbers = [track.subject or place for place, track in enumerate(found.tracks, 1)]
+    ordered = sorted(found.tracks, key=lambda track: track.start)
+    are_several = any(earlier.frames.stop > later.start for earlier, later in pairwise(ordered))
+    places = count(1) if are_several else repeat(1)
+    numbers = [track.subject or place for place, track in zip(places, found.tracks)]
     selection.check_numbers(numbers)
     tracks = [track for track, number in zip(found.tracks, numbers) if number in selection.numbers]
-    return replace(found, tracks=tracks)
+    absence = describe_absence(tracks, footage.num_frames, always=True) if are_several else []
+    return replace(found, tracks=tracks, notes=[*found.notes, *absence])
 
 
 def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:

@@ -21,8 +21,10 @@ from registry.type_aliases import Array
 MARGIN = 0.2
 WIDE_MARGIN = 0.5  # if it reaches the edge of that window
 SEARCH_MARGIN = 1.0  # if it is not in it
+FIRST_MARGIN = 4.0  # if it is not there either, right after its prompt
 PROMPT_MARGIN = 0.05  # around a prompt's box, beyond which nothing belongs to the subject
 MIN_LENGTH = 0.1  # of the frame's shorter side; a smaller subject gets the margins of this length
+STABILITY_OFFSET = 2.0  # of the logits
 MASK_SIZE = 256
 MIN_LOGIT = -1.0  # below 0, since thin parts are drawn with less confidence
 
@@ -39,7 +41,7 @@ def follow_subject(
         patience: frames for which a lost subject is looked for.
     """
     anchor = next(i for i, each in enumerate(keyframes) if each.number == prompts[0].frame)
-    first = _start(segmenter, keyframes[anchor], prompts)
+    first = _to_mask(*_start(segmenter, keyframes[anchor], prompts))
     yield keyframes[anchor].number, first
     if first is None:
         return
@@ -61,7 +63,16 @@ def follow_subject(
                 step += 1
 
 
-def _start(segmenter: Any, keyframe: Keyframe, prompts: Sequence[Prompt]) -> Mask | None:
+def measure_stability(segmenter: Any, keyframe: Keyframe, box: Box) -> float:
+    """Return how little the mask of a box depends on its threshold, from 0 to 1.
+
+    This is the stability score of Kirillov et al., Segment Anything, 2023.
+    """
+    logits, _ = _start(segmenter, keyframe, [Prompt(box, keyframe.number)])
+    return float((logits > STABILITY_OFFSET).sum() / max((logits > -STABILITY_OFFSET).sum(), 1))
+
+
+def _start(segmenter: Any, keyframe: Keyframe, prompts: Sequence[Prompt]) -> tuple[Array, Box]:
     box = next((prompt.box for prompt in prompts if not prompt.is_point), None)
     image, window = keyframe.cut(_widen(box, MARGIN, keyframe) if box else keyframe.window)
 
@@ -74,7 +85,7 @@ def _start(segmenter: Any, keyframe: Keyframe, prompts: Sequence[Prompt]) -> Mas
     if box:
         allowed = Mask(np.ones_like(logits), _widen(box, PROMPT_MARGIN, keyframe))
         logits = np.where(draw_mask(allowed, window, logits.shape), logits, logits.min())
-    return _to_mask(logits, window)
+    return logits, window
 
 
 def _find_near(
@@ -86,7 +97,9 @@ def _find_near(
 
     mask = None if is_lost else look(box, MARGIN)
     if mask is None:
-        return look(box, SEARCH_MARGIN)
+        mask = look(box, SEARCH_MARGIN)
+        is_speed_unknown = step == 1 and not is_lost
+        return mask or (look(box, FIRST_MARGIN) if is_speed_unknown else None)
     return (look(_box(mask), WIDE_MARGIN) or mask) if _is_cut_off(mask, keyframe) else mask
 
 

@@ -51,7 +51,7 @@ class Footage:
         path: of the recording, if it is a file or a folder.
 
     Attributes:
-        selection: all that the user has said; `prompt` is its first point or box, or None.
+        selection: all that the user has said of the subjects.
         num_frames: 0 if none can be read.
         camera: whether it moves, and where the cuts are.
         small: the downscaled frames.
@@ -78,7 +78,6 @@ class Footage:
         if isinstance(prompt, Prompt):
             prompt = Selection({1: [prompt]})
         self.selection = prompt or Selection()
-        self.prompt = next(iter(self.selection.all_prompts), None)
         self._read = read
         self.num_frames, self.has_one_size = 0, True
         self._triples: list[tuple[Array, Array, Array]] = []  # an earlier frame, and two in a row
@@ -99,10 +98,18 @@ class Footage:
     def __iter__(self) -> Iterator[Array]:
         return map(expand_gray, self._read())
 
+    @property
+    def prompt(self) -> Prompt | None:
+        """The first point or box of the selection; setting it replaces the selection."""
+        return next(iter(self.selection.all_prompts), None)
+
+    @prompt.setter
+    def prompt(self, prompt: Prompt | None) -> None:
+        self.selection = Selection({1: [prompt]} if prompt else {})
+
     def with_prompt(self, prompt: Prompt) -> Footage:
         """Return the same recording with only this prompt; it need not be closed."""
         other = copy(self)
-        other.selection = Selection({1: [prompt]})
         other.prompt = prompt
         return other
 

@@ -14,6 +14,7 @@ import numpy as np
 from components.data.formats.regions import Region
 from components.data.subjects.find import find_subjects
 from components.data.subjects.footage import Footage
+from components.data.subjects.selection import Selection
 from registry.protocols import SubjectFinder
 from registry.subjects import Mask, Subjects, SubjectTrack
 from registry.type_aliases import Array
@@ -31,6 +32,7 @@ def find_in_region(
     Boxes and masks are in pixels of the whole frame.
     """
     with contextlib.closing(Footage(lambda: map(region.cut, read()), fps, crop_scale)) as footage:
+        footage.selection = Selection(takes_all=True)  # the region says how many
         found, num_frames = find_subjects(finder, footage), footage.num_frames
     if not found.tracks and not found.fills_image:
         return Subjects(notes=["no moving subject was found, so it has no clip."]), num_frames
@@ -49,7 +51,9 @@ def find_in_region(
             "shorter clips are left out. If they show animals, raise its number."
         )
     kept.sort(key=lambda track: track.start)
-    return replace(found, tracks=kept, notes=notes, scene=None, locate=None), num_frames
+    return replace(
+        found, tracks=kept, notes=notes, scene=None, locate=None, candidates=()
+    ), num_frames
 
 
 def _to_whole_frame(track: SubjectTrack, region: Region) -> SubjectTrack:

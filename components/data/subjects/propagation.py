@@ -22,7 +22,7 @@ from components.data.motion.windows import (
 )
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, shrink
-from components.data.subjects.tracks import is_leap
+from components.data.subjects.tracks import find_leaps
 from components.ops.warp import warp
 from registry.runtime.progress import track_progress
 from registry.subjects import Mask
@@ -53,11 +53,11 @@ def propagate_masks(
     frames = track_progress(footage, footage.num_frames, "following the subject")
     images = _iter_gray(frames)
     last = next(images)
-    for before, after in pairwise(keyframes):
+    for (before, after), is_leap in zip(pairwise(keyframes), find_leaps(masks)):
         segment = [last, *islice(images, after.number - before.number)]
         last = segment[-1]
         first_mask, last_mask = result[before.number], result[after.number]
-        if first_mask and last_mask and len(segment) > 2 and not is_leap(first_mask, last_mask):
+        if first_mask and last_mask and len(segment) > 2 and not is_leap:
             between = _fill_segment(segment, before.size, first_mask, last_mask, is_fine)
             result[before.number + 1 : before.number + 1 + len(between)] = between
     next(images, None)  # which ends the progress bar

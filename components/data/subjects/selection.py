@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from itertools import count
 from pathlib import Path
 
 from registry.subjects import Prompt
@@ -66,12 +66,11 @@ def parse_selection(text: str | int | None) -> Selection:
         numbers = {_parse_number(word) for word in choices if word != ALL}
         return Selection(numbers=tuple(sorted(numbers)), takes_all=ALL in choices)
     prompts: dict[int, list[Prompt]] = {}
-    counts: Counter[int] = Counter()
-    for word in dict.fromkeys(words):
+    for word in sorted(dict.fromkeys(words), key=lambda word: "=" not in word):
         number, equals, place = word.rpartition("=")
         prompt = Prompt.parse(place)
-        counts[prompt.frame] += 1
-        subject = _parse_number(number) if equals else counts[prompt.frame]
+        taken = {n for n, own in prompts.items() if any(p.frame == prompt.frame for p in own)}
+        subject = _parse_number(number) if equals else next(n for n in count(1) if n not in taken)
         prompts.setdefault(subject, []).append(prompt)
     return Selection(dict(sorted(prompts.items())))
 
@@ -84,7 +83,7 @@ def divide_selection(text: str | int | None, recordings: Sequence[Path]) -> list
     """
     shared = []
     own: dict[Path, list[str]] = {}
-    for word in [] if text is None else text.split(SEPARATOR):
+    for word in [] if text is None else str(text).split(SEPARATOR):
         name, _, value = word.strip().rpartition(":")
         if name:
             own.setdefault(_find_recording(name, recordings), []).append(value)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -22,6 +23,7 @@ MIN_LARGE_AREA = 0.2  # of the frame; so large a subject needs none either
 MIN_RELATIVE_AREA = 0.1  # of the main subject's box; smaller ones are bystanders
 MAX_OVERLAP = 0.8  # of a box within a better one of its class; with more, it is the same subject
 MIN_CUE_OVERLAP = 0.5  # of the cues' box, within a detection that shows the same subject
+MIN_STABILITY = 0.45  # of the first mask; with less, further frames are tried
 SAMPLE_SIZE = (32, 32)  # pixels at which a box's motion is measured
 UNKNOWN = "object"
 
@@ -41,11 +43,15 @@ class Survey:
     Args:
         detector: an ``ObjectDetector``.
         cues: returns a rough mask of the subject in each of some keyframes.
+        stability: returns how clearly a box in a keyframe tells a segmenter its object, up to 1.
     """
 
-    def __init__(self, detector: Any, cues: Cues) -> None:
+    def __init__(
+        self, detector: Any, cues: Cues, stability: Callable[[Keyframe, Box], float]
+    ) -> None:
         self._detector = detector
         self._cues = cues
+        self._stability = stability
         self._sightings: dict[int, list[_Sighting]] = {}
 
     def knows_subject(self, keyframes: Sequence[Keyframe]) -> bool:
@@ -68,7 +74,9 @@ class Survey:
                 return [Candidate(1, UNKNOWN, *ranked[2 * len(ranked) // 3])]
         if main is None:
             return []
-        others = max((_find_others(rows, main) for rows in frames), key=len)
+        main = self._choose_start(keyframes, main)
+        nearest_first = [self._sightings[main.frame], *frames]
+        others = max((_find_others(rows, main) for rows in nearest_first), key=len)
         return [
             Candidate(number, row.detection.label, row.frame, row.detection.box)
             for number, row in enumerate([main, *others][:MAX_CANDIDATES], 1)
@@ -98,6 +106,17 @@ class Survey:
         boxes = [box for box in boxes if all(_offset(each, box) <= 1 for each in prompts)]
         boxes.sort(key=lambda box: _offset(point, box))
         return [*(Prompt(box, point.frame) for box in boxes[:1]), *prompts]
+
+    def _choose_start(self, keyframes: Sequence[Keyframe], main: _Sighting) -> _Sighting:
+        """Return another sighting if this one has a vague mask, which all later ones inherit."""
+        by_number = {keyframe.number: keyframe for keyframe in keyframes}
+        stability = cache(lambda row: self._stability(by_number[row.frame], row.detection.box))
+        if len(keyframes) == 1 or not main.is_clear or stability(main) >= MIN_STABILITY:
+            return main
+        best = (row for each in _sample(keyframes, NUM_CUE_FRAMES) for row in self._look(each)[:1])
+        alike = [row for row in best if row.detection.label == main.detection.label]
+        alike.sort(key=lambda row: -row.score)
+        return max([main, *alike[:NUM_FRAMES]], key=lambda row: row.score * stability(row))
 
     def _look(self, keyframe: Keyframe) -> list[_Sighting]:
         """Return the distinct detections of a keyframe, the best first."""
@@ -150,12 +169,14 @@ def _agrees(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
 
 
 def _find_others(rows: Sequence[_Sighting], main: _Sighting) -> list[_Sighting]:
-    """Return the detections of one frame that are surely other subjects than the main one."""
+    """Return the detections of one frame without the one that is likeliest the main subject."""
     min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
     alike = [row for row in rows if row.detection.label == main.detection.label]
-    if main not in rows and len(alike) != 1:  # it is unknown which of them is the main one
+    center = box_centers(main.detection.box)
+    alike.sort(key=lambda row: float(np.linalg.norm(box_centers(row.detection.box) - center)))
+    if not alike:  # the main one may be among them under another name
         return []
-    own = main if main in rows else alike[0]
+    own = alike[0]
     sure = (row for row in rows if row != own and row.detection.confidence >= SURE_CONFIDENCE)
     return [row for row in sure if _area(row.detection.box) >= min_area]
 

@@ -18,6 +18,7 @@ from registry.type_aliases import Array
 MAX_GAP_SECONDS = 0.7  # for which a subject may be hidden within one track
 MIN_TRACK_SECONDS = 0.3
 MAX_LEAP = 1.5  # of a subject's length, from one sighting to the next
+MAX_ACCELERATION = 3.0  # of a step between keyframes, over the one before and the one after it
 BORDER_SHARE = 0.02  # of the frame's shorter side
 MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes
 MAX_JUMP_SHARE = 0.3  # of the keyframes
@@ -27,10 +28,12 @@ MAY_DIFFER = (
 )
 
 
-def is_leap(first: Mask, second: Mask) -> bool:
-    """Return whether two successive sightings lie too far apart to be of one subject."""
-    boxes = np.array([mask_box(mask.pixels, mask.window) for mask in (first, second)])
-    return bool(_find_leaps(boxes)[0])
+def find_leaps(masks: Sequence[Mask | None]) -> Array:
+    """Return for each keyframe but the last whether the next must show another subject."""
+    steps = np.nan_to_num(_measure_steps(_to_boxes(masks)))
+    padded = np.pad(steps, 1)
+    usual = np.maximum(padded[:-2], padded[2:])  # a fast subject takes many long steps
+    return np.asarray(steps > np.maximum(MAX_LEAP, MAX_ACCELERATION * usual))
 
 
 def link_masks(
@@ -44,8 +47,7 @@ def link_masks(
         subject: the number of the tracks' subject.
         starts: further frames at which a new track begins.
     """
-    missing = (np.nan,) * 4
-    boxes = np.array([mask_box(m.pixels, m.window) if m else missing for m in masks])
+    boxes = _to_boxes(masks)
     seen = np.flatnonzero(np.isfinite(boxes[:, 0]))
     if not len(seen):
         return []
@@ -55,7 +57,8 @@ def link_masks(
     else:
         parts = np.searchsorted(sorted({*footage.camera.cuts, *starts}), seen, side="right")
         ends = (np.diff(seen) > MAX_GAP_SECONDS * footage.fps + 1) | (np.diff(parts) > 0)
-        may_differ = _find_leaps(boxes[seen]) | _is_at_border(boxes[seen[:-1]], footage)
+        is_far = _measure_steps(boxes[seen]) > MAX_LEAP
+        may_differ = is_far | _is_at_border(boxes[seen[:-1]], footage)
         ends |= (np.diff(seen) > 1) & may_differ
         min_frames = min(MIN_TRACK_SECONDS * footage.fps, footage.num_frames)
     runs = [slice(run[0], run[-1] + 1) for run in np.split(seen, np.flatnonzero(ends) + 1)]
@@ -114,8 +117,13 @@ def _is_at_border(boxes: Array, footage: Footage) -> Array:
     return np.asarray(margins.min(axis=1) < BORDER_SHARE * size.min())
 
 
-def _find_leaps(boxes: Array) -> Array:
-    """Return for each of boxes (N, 4) but the last whether the next is too far from it."""
+def _to_boxes(masks: Sequence[Mask | None]) -> Array:
+    missing = (np.nan,) * 4
+    return np.array([mask_box(m.pixels, m.window) if m else missing for m in masks])
+
+
+def _measure_steps(boxes: Array) -> Array:
+    """Return the distances between successive boxes (N, 4), in lengths of their subject."""
     lengths = boxes[:, 2:].max(axis=1)
     distances = np.linalg.norm(np.diff(box_centers(boxes), axis=0), axis=1)
-    return np.asarray(distances > MAX_LEAP * np.maximum(lengths[:-1], lengths[1:]))
+    return np.asarray(distances / np.maximum(lengths[:-1], lengths[1:]))

@@ -105,6 +105,7 @@ OWNER = BLUE, 16, lambda t: 190 - t
         ("190,60", [BLUE]),
         ("190,60;70,60", [BLUE, RED]),
         ("190,60;168,44,32,32@6", [BLUE]),
+        ("2=190,60;70,60", [RED, BLUE]),
         ("2=190,60;1=82,60@6", [RED, BLUE]),
     ],
 )
@@ -172,6 +173,23 @@ def test_frames_in_which_the_subject_is_hidden_are_listed(stand_ins, finder):
 def test_a_mask_that_contradicts_the_box_is_doubted(box, doubt):
     finder = type("Deaf", (RedFinder,), {"follows_prompt": True})()
     assert doubt in find(scene(DOG), box, finder).doubt
+
+
+@pytest.mark.parametrize("finder", [Tracked, Features])
+def test_a_small_fast_subject_is_one_track(stand_ins, finder):
+    [track] = find(scene((RED, 10, lambda t: 20 + 22 * t), length=9), None, finder()).tracks
+    assert track.frames == range(9)
+
+
+def test_corrected_labels_go_to_the_stored_crops(stand_ins, tmp_path, monkeypatch):
+    clip, labels = write_frames(tmp_path / "clip", scene(DOG)), tmp_path / "labels.csv"
+    labels.write_text("file,nose_x,nose_y\n002.png,70,60\n")
+    before = FrameStore(prepare(clip, "--set", f"annotations={labels}")).points(0, 2)[0]
+    monkeypatch.setattr(Tracked, "find", lambda *_: pytest.fail("it searches again"))
+    labels.write_text("file,nose_x,nose_y\n002.png,76,60\n")
+    store = FrameStore(prepare(clip, "--set", f"annotations={labels}"))
+    shift = (store.points(0, 2)[0] - before) * store.window(0, 2)[2] / 2
+    np.testing.assert_allclose(shift, [[6, 0]], atol=1e-3)
 
 
 def test_the_crops_hold_a_subject_that_suddenly_stretches(stand_ins):
@@ -249,6 +267,7 @@ MASK_FORMS = {
     "bits": lambda mask: Image.fromarray(mask > 0),
     "sixteen bits": lambda mask: Image.fromarray(mask.astype(np.uint16) * 65535),
     "palette": as_palette,
+    "quantized": lambda mask: Image.fromarray(255 * mask).quantize(2),
     "colour": lambda mask: Image.fromarray(mask[..., None] * np.uint8([0, 90, 200])),
     "cut-out": lambda mask: Image.fromarray(np.dstack([floor(*SIZE), 255 * mask])),
     "soft": lambda mask: Image.fromarray(cv2.blur(255 * mask, (3, 3))),
