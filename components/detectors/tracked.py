@@ -21,6 +21,7 @@ from components.data.subjects.survey import Survey
 from components.data.subjects.tracks import describe_tracks, jumps_often, link_masks
 from components.detectors.auto import Auto, is_tiny
 from components.detectors.sam2 import SAM2_TINY, check_input_size
+from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.runtime.progress import progress_bar, write_line
@@ -103,7 +104,13 @@ class Tracked:
         if static and _needs_no_network(static, footage):
             return self._find_without_labels(footage, static)
         if not self._has_weights:
-            found = self._find_without_labels(footage, static)
+            try:
+                found = self._find_without_labels(footage, static)
+            except ConfigError as error:
+                raise ConfigError(
+                    "a point or a box needs SAM 2 or DINOv2, which are not cached and cannot be "
+                    "downloaded. Connect once, or leave out --subject."
+                ) from error
             return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
         survey = Survey(self._detector, self._suggest, self._measure_stability)

@@ -14,7 +14,7 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from registry.build import build
-from registry.config.files import config_name, is_resolved
+from registry.config.files import SHIPPED_CONFIG_DIR, is_resolved
 from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
@@ -151,9 +151,11 @@ def train(
 
 
 def _name_config(cfg: Any) -> str | None:
+    """Return the name of a shipped config, or the file name of a user's."""
     source = cfg.filename if isinstance(cfg, Config) else cfg
-    is_named = isinstance(source, (str, Path)) and not is_resolved(Path(source))
-    return config_name(source) if is_named else None
+    if not isinstance(source, (str, Path)) or is_resolved(file := Path(source)):
+        return None
+    return file.stem if file.resolve().parent == SHIPPED_CONFIG_DIR.resolve() else file.name
 
 
 def _resolve(cfg: Any) -> Mapping[str, Any]:

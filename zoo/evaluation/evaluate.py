@@ -250,7 +250,7 @@ def _check_same_architecture(
             raise ConfigError(
                 f"{ref} is not the model of {source}: {key.replace('args', 'model', 1)} is "
                 f"{model_value!r} in the model and {config_value!r} in the config. {advice} that "
-                "place with --cfg-options."
+                "place with --cfg-options. The config.json of its run has all its options."
             )
 
 

@@ -53,6 +53,7 @@ OPTIONAL_TABLES = (
     "CREATE TABLE IF NOT EXISTS subjects (frame INTEGER PRIMARY KEY, mask BLOB, camera BLOB)",
     "CREATE TABLE IF NOT EXISTS searches (file TEXT PRIMARY KEY, state TEXT, notes TEXT)",
 )
+_STATEMENTS = {text.partition("EXISTS")[2].split()[0]: text for text in OPTIONAL_TABLES}
 INCOMPLETE_MESSAGE = (
     "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."
 )
@@ -155,3 +156,23 @@ def decode_points(points: str | None, window: Any, count: int) -> tuple[Array, A
     annotated = rows[:, 2] > MISSING
     xy = to_normalized(rows[:, :2], fit_affine((0, 0), crop=window))
     return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
+
+
+def lend_missing_tables(database: sqlite3.Connection) -> None:
+    """Give an earlier release's set its missing tables for the time of this connection.
+
+    Its file stays as it is unless it gains a clip, since runs know it by its bytes.
+    """
+    present = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
+    for name, statement in _STATEMENTS.items():
+        if name not in present:
+            database.execute(statement.replace("TABLE", "TEMP TABLE", 1))
+
+
+def keep_lent_tables(database: sqlite3.Connection) -> None:
+    """Write the tables of `lend_missing_tables` into the set."""
+    query = "SELECT name FROM sqlite_temp_master WHERE type = 'table'"
+    for (name,) in database.execute(query).fetchall():
+        database.execute(_STATEMENTS[name])
+        database.execute(f"INSERT INTO main.{name} SELECT * FROM temp.{name}")
+        database.execute(f"DROP TABLE temp.{name}")

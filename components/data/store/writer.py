@@ -25,6 +25,8 @@ from components.data.store.database import (
     STORE_FILE,
     TABLES,
     can_lock,
+    keep_lent_tables,
+    lend_missing_tables,
     open_database,
 )
 from components.data.store.encode import EncodedClip, encode_clip
@@ -294,12 +296,12 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
                 "this set, its labels are in its points.csv."
             )
         difference = _describe_difference(key, stored.get(key), requested[key])
+        difference = "mask files that have changed since" if key == "masks" else difference
         raise ConfigError(
             f"'{out}' was prepared with {difference}. Choose "
             "another --out. If you have labelled this set, its labels are in its points.csv."
         )
-    for statement in OPTIONAL_TABLES:
-        database.execute(statement)
+    lend_missing_tables(database)
     return database
 
 
@@ -353,6 +355,7 @@ def _append_clips(
 def _insert_clip(database: sqlite3.Connection, clip: RawClip, encoded: EncodedClip) -> None:
     [number] = database.execute("SELECT coalesce(max(number), -1) + 1 FROM clips").fetchone()
     [first_frame] = database.execute("SELECT coalesce(max(number), -1) + 1 FROM frames").fetchone()
+    keep_lent_tables(database)
     for frame, (*columns, mask, camera) in enumerate(encoded.rows.drain(), first_frame):
         database.execute("INSERT INTO frames VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", (frame, *columns))
         if mask or camera:

@@ -48,6 +48,8 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
         return Subjects()
     name = finder_name(finder)
     follows_prompt = getattr(finder, "follows_prompt", False)
+    if footage.prompt is not None and name == FILE_FINDER:
+        raise ValueError("your masks say where the subjects are. Give each --subject as a number.")
     if footage.prompt is not None and not follows_prompt:
         raise ValueError(f"{name} cannot be told the subject. Add --finder tracked instead.")
     found = find_selected(finder, footage)

@@ -40,8 +40,8 @@ class Selection:
         for number in set(self.numbers).difference(present):
             found = ", ".join(map(str, sorted(set(present)))) or "none"
             raise ValueError(
-                f"there is no subject {number}; found: {found}. Give its box instead, as "
-                "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
+                f"there is no subject {number}; found: {found}. Choose among these, or let a "
+                "finder follow a box, with --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
             )
 
 

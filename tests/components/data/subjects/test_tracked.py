@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import sqlite3
 
 import cv2
 import numpy as np
@@ -192,6 +193,20 @@ def test_corrected_labels_go_to_the_stored_crops(stand_ins, tmp_path, monkeypatc
     np.testing.assert_allclose(shift, [[6, 0]], atol=1e-3)
 
 
+def test_an_earlier_set_keeps_its_bytes_and_its_finder(stand_ins, tmp_path):
+    clip = write_frames(tmp_path / "clip", scene(DOG))
+    file = prepare(clip) / "frames.sqlite"
+    with contextlib.closing(sqlite3.connect(file)) as database:
+        database.executescript("DROP TABLE searches; DELETE FROM about WHERE key = 'release'")
+    stored = file.read_bytes()
+    prepare(clip)
+    assert file.read_bytes() == stored  # or its runs would not resume
+    extended = FrameStore(prepare(write_frames(tmp_path / "more", scene(DOG))))
+    assert extended.finding(1)["finder"] == "detectors/features"
+    with contextlib.closing(sqlite3.connect(file)) as database:
+        assert database.execute("SELECT count(*) FROM searches").fetchone() == (2,)
+
+
 def test_the_crops_hold_a_subject_that_suddenly_stretches(stand_ins):
     frames = scene(DOG, (RED, 24, lambda t: 125 if t == 6 else None), length=13)
     [track] = find(frames).tracks
@@ -309,4 +324,4 @@ def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys):
     assert FrameStore(root).describe_finder() == {"finder": {"type": "detectors/tracked"}}
     write_masks(masks, frames[::-1])
     assert main(["prepare", "video", str(clip), "--out", str(root), "--masks", str(masks)]) == 2
-    assert "prepared with masks=" in capsys.readouterr().err
+    assert "mask files that have changed" in capsys.readouterr().err

@@ -39,7 +39,8 @@ def render_front_matter(
     ]
     bases = [repo_id for base in base_refs for repo_id in _hub_ids(base)]
     discovered = config["keypoints"]["semantics"] == "discovered"
-    supervision = ["unsupervised"] if discovered or pipeline_name in POSE_PRIOR_PIPELINES else []
+    is_unlabelled = discovered or pipeline_name in POSE_PRIOR_PIPELINES
+    supervision = ["unsupervised"] if is_unlabelled and not training.get("mask_supervision") else []
     fields = {
         **license_fields,
         "library_name": "keypoint-zoo",
