@@ -69,7 +69,7 @@ def test_an_interruption_keeps_finished_recordings_and_their_notes(folder, monke
 
 
 @pytest.mark.parametrize("is_old", [False, True])
-def test_only_changed_labels_cause_another_search(folder, is_old):
+def test_changed_labels_are_stored_without_another_search(folder, is_old):
     def label(x):
         file = folder / "labels.csv"
         file.write_text(f"scorer,s,s\nbodyparts,nose,nose\ncoords,x,y\na/0.png,{x},140\n")
@@ -82,7 +82,7 @@ def test_only_changed_labels_cause_another_search(folder, is_old):
     searched, notes = label(120.25)
     assert not searched
     assert "uncertain_subject" in [note["code"] for note in notes]
-    assert list(label(121.75)[0]) == ["a"]
+    assert not label(121.75)[0]
     assert "121.75" in "".join(dump(folder / "set"))
     assert not label(121.75)[0]
 

@@ -13,6 +13,7 @@ import zoo
 from components.data.store.contact_sheets import OUTLINE_COLOUR
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
+from components.detectors.tracked import Tracked
 from components.diagnostics.landmarks import measure_landmarks
 from components.diagnostics.verdict import compare_with_mask
 from components.encoders.feature_head import FeatureHead
@@ -46,6 +47,7 @@ def clip(tmp_path):
 
 @pytest.fixture
 def no_download(monkeypatch):
+    monkeypatch.setattr(Tracked, "_has_weights", False)
     monkeypatch.setattr("components.detectors.features.Features._backbone", ColourBackbone())
 
 

@@ -186,7 +186,7 @@ def test_corrected_labels_go_to_the_stored_crops(stand_ins, tmp_path, monkeypatc
     clip, labels = write_frames(tmp_path / "clip", scene(DOG)), tmp_path / "labels.csv"
     labels.write_text("file,nose_x,nose_y\n002.png,70,60\n")
     before = FrameStore(prepare(clip, "--set", f"annotations={labels}")).points(0, 2)[0]
-    monkeypatch.setattr(Tracked, "find", lambda *_: pytest.fail("it searches again"))
+    monkeypatch.setattr(Tracked, "find", lambda self, footage: pytest.fail("it searches again"))
     labels.write_text("file,nose_x,nose_y\n002.png,76,60\n")
     store = FrameStore(prepare(clip, "--set", f"annotations={labels}"))
     shift = (store.points(0, 2)[0] - before) * store.window(0, 2)[2] / 2
