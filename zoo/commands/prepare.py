@@ -211,6 +211,7 @@ def _prepare_dataset(
     from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
     from components.data.subjects.find import FILE_FINDER, PREPARE_AGAIN_HINT, finder_config
+    from components.data.subjects.selection import SEPARATOR, parse_selection
     from registry.build import build
     from registry.config.options import format_option, parse_options
     from registry.findings import as_finding
@@ -223,6 +224,8 @@ def _prepare_dataset(
     inputs = [*paths, *raw]
     if not inputs:
         raise UsageError(f"prepare {name} needs --raw: the folder with what you downloaded.")
+    for value in subject.split(SEPARATOR) if subject else ():  # before the reader opens any file
+        parse_selection(value.rpartition(":")[2])
     for path in inputs if subject else ():  # the rest of `--subject 10 20` looks like a file
         if path.strip(",").isdecimal() and not os.path.exists(path):
             raise UsageError(f"'{subject} {path}' is no point and no box. Give {PROMPT_FORMS}.")
