@@ -81,7 +81,7 @@ def test_an_index_keeps_an_entry_that_has_become_built_in(tmp_path, monkeypatch)
     header = {key: value for key, value in shipped.items() if key.startswith("format")}
     (tmp_path / "index.json").write_text(json.dumps({**header, "entries": {"imm-photos": own}}))
     zoo.register_index(tmp_path / "index.json")
-    assert index.find("imm-photos").summary == "Mine."
+    assert index.all_entries()["imm-photos"].summary == "Mine."
 
 
 def test_a_subclass_may_fix_an_argument_of_an_inherited_rule(register):

@@ -295,7 +295,8 @@ def test_evaluate_refuses_a_model_of_another_config(flag, package, monkeypatch, 
     assert capsys.readouterr().err == (
         f"error: dir:{package} is not the model of {CONFIG}: model.encoder.encoder.width is 8 in "
         "the model and 16 in the config. Leave the config out to use the model's own, or change "
-        "that place with --cfg-options.\n"
+        "that place with --cfg-options. "
+        "The config.json of its run has all its options.\n"
     )
 
 
