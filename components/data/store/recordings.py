@@ -7,9 +7,9 @@ import shutil
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future
 from copy import deepcopy
 from dataclasses import dataclass, field
-from functools import partial
 
 from components.data.store.encode import EncodedClip
 from registry.findings import Finding, collect_findings, format_line
@@ -97,9 +97,12 @@ def search_in_workers(
             is_rebuilt = False
             with contextlib.suppress(Exception):  # a user's class may fail in any way
                 unused = deepcopy(recordings)  # without the networks that this process may load
-                is_rebuilt = pool.submit(partial(unused.describe_finder)).result()[0] == finder
+                is_rebuilt = pool.submit(unused.describe_finder).result()[0] == finder
             if is_rebuilt:
-                submit = partial(pool.submit, _work, unused, encode, device)
+
+                def submit(number: int) -> Future[Outcome]:
+                    return pool.submit(_work, unused, encode, device, number)
+
                 yield _collect_shown(map_ahead(submit, numbers, JOBS_PER_WORKER * workers))
                 return
         message = "workers cannot rebuild the reader or its finder, so one process searches."

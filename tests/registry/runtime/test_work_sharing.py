@@ -71,8 +71,9 @@ def test_prepare(videos, tmp_path, launch):
         with closing(sqlite3.connect(tmp_path / name / STORE_FILE)) as database:
             return list(database.iterdump())
 
-    launch("prepare", "video", *videos, "--out", tmp_path / "two")
-    assert main(["prepare", "video", *videos, "--out", str(tmp_path / "one"), "--workers=0"]) == 0
+    words = ["prepare", "video", *videos, "--finder=auto"]  # forked ranks have no transformers
+    launch(*words, "--out", tmp_path / "two")
+    assert main([*words, "--out", str(tmp_path / "one"), "--workers=0"]) == 0
     assert content("two") == content("one")
 
 

@@ -124,7 +124,7 @@ def test_augmentation_differs_between_passes(tmp_path):
 def test_checkpoint_is_plain_data(uninterrupted):
     """Everything in a checkpoint loads without running code (``weights_only=True``, by load)."""
     assert set(uninterrupted) == {
-        "start",
+        "start", "record",
         "iteration", "config", "model", "ema", "ema_count", "optimizer", "ranks", "batch",
         "hooks", "stopped_early", "precision", "preprocess", "threads",
     }  # fmt: skip

@@ -397,6 +397,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "worst_region": "",
         "precision": "float32",
         "networks": [],
+        "findings": [],
         "landmarks": keypoints["count"],
     }
     head, line = (tmp_path / "one/a_landmarks.csv").read_text().splitlines()

@@ -191,7 +191,7 @@ def test_the_config_of_another_model_is_refused_by_its_first_difference(run, cfg
     assert str(caught.value) == (
         f"{run} is not the model of {tmp_path}/config.json: model.decoder.width is 2 in the model "
         "and 3 in the config. Leave the config out to use the model's own, or change that place "
-        "with --cfg-options."
+        "with --cfg-options. The config.json of its run has all its options."
     )
     other["model"]["decoder"]["width"] = 2
     other["model"]["prior"]["history"] = 9  # only training has it
