@@ -29,7 +29,7 @@ QUIET = {"train.panels_every": 0, "train.measure_images": False}
 DETECTOR = Journey("own with noise")
 
 
-@pytest.fixture(params=["0.7.0", "0.8.0"])
+@pytest.fixture(params=["0.7.0", pytest.param("0.8.0", marks=pytest.mark.exhaustive)])
 def earlier(request, open_release, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     return open_release(request.param)
