@@ -116,7 +116,7 @@ class Comparison:
         ):
             raise self._error(f"was prepared before the content of '{file}' changed")
         is_in_transaction = self.database.in_transaction
-        if stored:  # it could not be read before, and may have been mended
+        if stored:  # it could not be read before, and may have been repaired
             self.database.execute(f"DELETE FROM skipped WHERE {CLIP_OR_ITS_FRAMES}", (clip.name,))
         self.database.execute("INSERT OR REPLACE INTO recordings VALUES (?, ?)", (file, digest))
         if not is_in_transaction:
