@@ -118,6 +118,8 @@ def prepare(
     divide = find_method(reader, "_divide_recordings", 0)
     recordings: Recordings | None = divide() if divide else None
     if rank:
+        if recordings:
+            _share_default_finder(reader, world_size)
         work = partial(search_and_encode, recordings, encode) if recordings else encode
         list(map_distributed(work, ()))
         return PrepareResult(0, 0, 0, [])
@@ -139,6 +141,8 @@ def prepare(
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
             if hasattr(reader, "earlier_finders"):
                 _recall_crops(reader, database)
+            if recordings and world_size > 1:
+                _share_default_finder(reader, world_size)
             comparison = Comparison(database, out, reader.own_recordings)
             repeated = []
             with _spool_folder(spool_dir):
@@ -187,6 +191,12 @@ def _recall_crops(reader: Any, database: sqlite3.Connection) -> None:
         reader.earlier_crops = read_crops(database)
     if not _has_key(database, "release"):
         reader.default_finder = LABEL_FREE_FINDER
+
+
+def _share_default_finder(reader: Any, world_size: int) -> None:
+    """Give all ranks the default finder of the first, which alone has seen the set."""
+    names = [reader.default_finder] * world_size
+    list(map_distributed(partial(setattr, reader, "default_finder"), names))
 
 
 def _add_recordings(

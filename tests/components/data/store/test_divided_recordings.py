@@ -1,6 +1,7 @@
 """Recordings are divided among workers, committed one by one, and searched once."""
 
 import os
+import shutil
 import sqlite3
 import sys
 from contextlib import closing
@@ -15,7 +16,17 @@ from components.detectors.motion import Motion
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.runtime import workers
+from tests.support.runs import start_two_ranks
 from tests.support.tiny.recordings import animal, floor, walk
+from zoo.cli import main
+
+WITHOUT_TRACKED = """
+import sys
+from components.detectors.tracked import Tracked
+from zoo.cli import main
+Tracked.find = lambda *_: sys.exit('the default finder was asked')
+sys.exit(main(sys.argv[1:]))
+"""
 
 
 class Watched(Motion):
@@ -98,6 +109,23 @@ def test_workers_give_the_same_set(folder, monkeypatch, kind):
     assert (os.getpid() not in searched.values()) == (kind == "importable")
     assert notes == run(folder, "one", finder)[1]
     assert dump(folder / "two") == dump(folder / "one")
+
+
+@pytest.mark.slow
+def test_all_ranks_extend_an_earlier_set_with_its_finder(folder):
+    words = ["prepare", "video", "--out", str(folder / "set"), "--raw"]
+    assert main([*words, str(folder / "a")]) == 0
+    with closing(sqlite3.connect(folder / "set/frames.sqlite")) as database, database:
+        database.execute("DELETE FROM about WHERE key = 'release'")
+    shutil.copytree(folder / "b", folder / "c")
+    command = [sys.executable, "-c", WITHOUT_TRACKED, *words, folder / "b", folder / "c"]
+    ranks = start_two_ranks(command, TORCHELASTIC_RUN_ID="test")
+    try:
+        output = "".join(str(process.communicate(timeout=300)) for process in ranks)
+    finally:
+        for process in ranks:
+            process.kill()
+    assert "3 clips, 2 new" in output
 
 
 def test_the_limits_of_a_job_bound_the_workers(tmp_path, monkeypatch):
