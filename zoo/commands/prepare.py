@@ -29,6 +29,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import hashlib
 import os
 import textwrap
 from collections import Counter
@@ -215,7 +216,6 @@ def _prepare_dataset(
     from registry.build import build
     from registry.config.options import format_option, parse_options
     from registry.findings import as_finding
-    from registry.io.provenance import digest_files
     from registry.runtime import shell
     from registry.runtime.workers import count_granted_cores
     from registry.subjects import PROMPT_FORMS
@@ -267,7 +267,7 @@ def _prepare_dataset(
     folder = Path(out or f"data/{name}")
     origin = {"reader": name, "options": reader_options}
     if masks is not None:  # so that the set notices when they change
-        origin["masks"] = digest_files(sorted(Path(masks).rglob("*.[pP][nN][gG]")))[:DIGEST_LENGTH]
+        origin["masks"] = _digest_masks(Path(masks))
     with _explain_resuming():
         result = prepare(
             reader,
@@ -326,6 +326,16 @@ def _prepare_dataset(
                 f"  keypoint-zoo train discovery_frames --cfg-options {option}",
             ]
     return CommandResult(document, lines)
+
+
+def _digest_masks(folder: Path) -> str:
+    """Return a digest of the PNG files in a folder, and of their names, which give the frames."""
+    from registry.io.provenance import digest_files
+
+    files = sorted(folder.rglob("*.[pP][nN][gG]"))
+    names = [file.relative_to(folder).as_posix() for file in files]
+    content = ascii([names, digest_files(files)])
+    return hashlib.sha256(content.encode()).hexdigest()[:DIGEST_LENGTH]
 
 
 def _describe_finders(store: FrameStore) -> list[str]:

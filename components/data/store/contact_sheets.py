@@ -9,8 +9,9 @@ from pathlib import Path
 import cv2
 import numpy as np
 
+from components.data.media.frame_iterators import list_images
 from components.data.media.resize import fit_image
-from components.data.sources.find_clips import find_clips
+from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
@@ -66,7 +67,9 @@ def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
     finding = store.finding(clip)
     if "candidates" not in finding:
         return []
-    recording = find_clips(Path(store.file(clip)))[0]
+    path = Path(store.file(clip))
+    # a folder of frames may hold further recordings
+    recording = Clip(path.name, list_images(path)) if path.is_dir() else find_clips(path)[0]
     tiles = []
     for each in finding["candidates"][:NUM_COLUMNS]:
         box = np.maximum(np.rint(each["box"]), 1).astype(int).tolist()

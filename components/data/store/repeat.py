@@ -65,10 +65,12 @@ class Comparison:
             ConfigError: its content has changed.
         """
         notes = recall_notes(self.database, labels)
-        if notes is not None:
+        rows = self.database.execute("SELECT name FROM clips WHERE file = ?", (labels.file,))
+        names = [name for (name,) in rows]
+        if names:  # also with other labels, since its stored crops are then used again
             self._check_content(labels)
-            rows = self.database.execute("SELECT name FROM clips WHERE file = ?", (labels.file,))
-            self._names[labels.file].update(name for (name,) in rows)
+        if notes is not None:
+            self._names[labels.file].update(names)
         return notes
 
     def finish(self, repeated: Sequence[tuple[RawClip, list[str]]] = ()) -> int:
