@@ -13,7 +13,7 @@ from PIL import Image
 
 from components.data.media.frame_iterators import list_images
 from components.data.subjects.footage import Footage
-from components.data.subjects.tracks import describe_missing, link_masks
+from components.data.subjects.tracks import describe_brief, describe_missing, link_masks
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Mask, Subjects
@@ -67,9 +67,7 @@ class MaskFiles:
                 "for each frame, with the subject in white on black."
             )
         notes = describe_missing(tracks, footage)
-        for number in set(range(1, len(masks) + 1)) - {track.subject for track in tracks}:
-            message = "subject {number} of the masks is only seen briefly, and is left out."
-            notes.append(Finding("brief_subject", message, number=number))
+        notes += describe_brief(range(1, len(masks) + 1), tracks)
         if min(files) == 1:
             message = "'{file}' is taken for the second frame, since frames count from 0."
             notes.append(Finding("masks_from_one", message, file=files[1]))
@@ -147,13 +145,17 @@ def _to_values(image: Image.Image) -> Array:
         channels = np.where(is_blank[..., None], 0, colours[..., :3])
     else:
         channels = np.atleast_3d(np.asarray(image.convert("L") if image.mode == "1" else image))
+    alpha = None
     if "A" in image.getbands():
-        alpha = channels[..., -1:]
-        channels = alpha if alpha.min() == 0 else channels[..., :-1]
+        alpha = channels[..., -1].astype(np.int64)
+        channels = channels[..., :-1]
     brightness = channels.max(axis=-1).astype(np.int64)
     is_grey = brightness == channels.min(axis=-1)
     # colours come after all greys, in the order of DAVIS's palette
     values = np.where(is_grey, brightness, channels @ 256 ** np.arange(1, channels.shape[-1] + 1))
+    if alpha is not None and alpha.min() == 0:  # then black can be a subject too
+        values = np.maximum(values, 1) * (2 * alpha > alpha.max())
+        brightness = alpha
     return WHITE * (2 * brightness > brightness.max()) if _is_soft(values) else values
 
 

@@ -17,8 +17,8 @@ from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_keyframes
 from components.data.subjects.shot_search import ShotSearch
-from components.data.subjects.survey import Survey
-from components.data.subjects.tracks import describe_tracks, jumps_often, link_masks
+from components.data.subjects.survey import NUM_FRAMES, Survey
+from components.data.subjects.tracks import describe_brief, describe_tracks, jumps_often, link_masks
 from components.detectors.auto import Auto, is_tiny
 from components.detectors.sam2 import SAM2_TINY, check_input_size
 from registry.errors import ConfigError
@@ -91,6 +91,7 @@ class Tracked:
         self.input_size = check_input_size(input_size)
         self._label_free: Any = Auto()
         self.candidates = self._label_free.candidates
+        self._has_cues = True
 
     def find(self, footage: Footage) -> Subjects:
         """Return the selected subjects, with a track for each shot and each time in view.
@@ -112,18 +113,21 @@ class Tracked:
                     "downloaded. Connect once, or leave out --subject."
                 ) from error
             return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
-        keyframes = read_keyframes(footage, self.interval, self.max_interval)
         survey = Survey(self._detector, self._suggest, self._measure_stability)
         is_settled = static and not static.doubt and (length < LARGE_LENGTH or not static.tracks)
-        if is_settled and not survey.knows_subject(keyframes):
-            return self._find_without_labels(footage, static)
+        if is_settled:  # all keyframes of an hour in a laboratory would take gigabytes
+            sample = read_keyframes(footage, self.interval, self.max_interval, NUM_FRAMES)
+            if not survey.knows_subject(sample):
+                return self._find_without_labels(footage, static)
+        keyframes = read_keyframes(footage, self.interval, self.max_interval)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
             search = ShotSearch(footage, survey, self._segmenter, progress.update)
             for _, shot in groupby(keyframes, lambda keyframe: keyframe.shot):
                 search.search(list(shot))
-        footage.selection.check_numbers([each.number for each in search.candidates])
+        if search.candidates or static is None:
+            footage.selection.check_numbers([each.number for each in search.candidates])
         found = _to_subjects(search, keyframes, footage)
-        return found if found.tracks or static is None else static
+        return found if found.tracks or static is None else select_tracks(static, footage)
 
     def _find_without_labels(self, footage: Footage, static: Subjects | None) -> Subjects:
         if static is None:
@@ -138,11 +142,13 @@ class Tracked:
         from registry.io.downloads import MissingWeightsError
 
         try:
-            return self._label_free.moving.suggest(keyframes, prompt)
+            if self._has_cues:
+                return self._label_free.moving.suggest(keyframes, prompt)
         except MissingWeightsError as error:
+            self._has_cues = False  # each attempt may wait for a timeout
             message = "only people and common animals can be found: {error}"
             write_line(Finding("finder_unavailable", message, error=error))
-            return [None] * len(keyframes)
+        return [None] * len(keyframes)
 
     @cached_property
     def _has_weights(self) -> bool:
@@ -209,9 +215,14 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
     if not tracks:
         message = "no subject stands out, so the whole image is used. {subject_hint}"
         return Subjects(notes=[Finding("no_subject", message, subject_hint=POINTING_HINT)])
+    notes = [
+        *_describe_choice(search, {track.subject for track in tracks}, footage),
+        *describe_brief(search.masks, tracks),
+        *describe_tracks(tracks, footage),
+    ]
     return Subjects(
         tracks=[_with_whole_crops(track, footage) for track in tracks],
-        notes=[*_describe_choice(search, footage), *describe_tracks(tracks, footage)],
+        notes=notes,
         doubt=doubt,
         candidates=search.candidates,
         supervision="DETR and SAM 2",
@@ -226,7 +237,7 @@ def _with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
     return replace(track, crops=enclose_boxes(crops, track.boxes, footage.fps))
 
 
-def _describe_choice(search: ShotSearch, footage: Footage) -> list[Finding]:
+def _describe_choice(search: ShotSearch, taken: set[int], footage: Footage) -> list[Finding]:
     """Return findings on the shots in which the finder has chosen for the user."""
     shots: list[list[Candidate]] = []
     for candidate in search.candidates:
@@ -243,7 +254,7 @@ def _describe_choice(search: ShotSearch, footage: Footage) -> list[Finding]:
         message = "subjects are numbered in each shot, so a number may pass to another at a cut."
         findings.append(Finding("numbered_by_shot", message))
     for shot in crowded[:MAX_LISTED_SHOTS]:
-        names = ", ".join(_describe_candidate(each, each.number in search.masks) for each in shot)
+        names = ", ".join(_describe_candidate(each, each.number in taken) for each in shot)
         hint = "" if footage.selection else " Choose with --subject NUMBER, or --subject all."
         message = "it has {count} subjects: {names}.{subject_hint}"
         values: dict[str, Any] = {"count": len(shot), "names": names, "subject_hint": hint}

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import TypeVar
 
 import cv2
 import numpy as np
@@ -28,6 +29,8 @@ FLOW_STRIDE = 8  # pixels between the vectors to which the camera's motion is fi
 MIN_MOTION = 0.15  # pixels; less may be noise
 MOTION_OVER_MEDIAN = 3.0  # what moves has at least so many times the background's error
 MOTION_OF_FASTEST = 0.25  # and this share of the speed of the fastest pixels
+
+T = TypeVar("T")
 
 
 @opens_old_pickles
@@ -76,7 +79,10 @@ class Keyframe:
 
 
 def read_keyframes(
-    footage: Footage, interval: float, max_interval: float = MAX_INTERVAL_SECONDS
+    footage: Footage,
+    interval: float,
+    max_interval: float = MAX_INTERVAL_SECONDS,
+    count: int | None = None,
 ) -> list[Keyframe]:
     """Return evenly spaced frames of each shot, with its first and last, and the prompts' frames.
 
@@ -84,8 +90,11 @@ def read_keyframes(
         footage: the recording.
         interval: seconds between them, in a short recording.
         max_interval: the same in a long one.
+        count: return only so many of them, by `sample_evenly`.
     """
     shots = dict(_choose_frames(footage, interval, max_interval))
+    if count is not None:
+        shots = {t: shots[t] for t in sample_evenly(sorted(shots), count)}
     keyframes = []
     for t, frame in enumerate(track_progress(footage, footage.num_frames, "reading keyframes")):
         if t in shots:
@@ -96,6 +105,12 @@ def read_keyframes(
         for keyframe in keyframes if footage.camera.moves else ():  # or they may be a plain wall
             keyframe.picture = footage.picture_box
     return keyframes
+
+
+def sample_evenly(frames: Sequence[T], count: int) -> list[T]:
+    """Return evenly spaced frames, off the ends, where a subject may enter or leave."""
+    indices = np.unique(((np.arange(count) + 0.5) * len(frames) / count).astype(int))
+    return [frames[index] for index in indices]
 
 
 def shrink(frame: Array) -> Array:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from components.data.motion.windows import box_centers, mask_box, move_window, share_inside
-from components.data.subjects.keyframes import Keyframe
+from components.data.subjects.keyframes import Keyframe, sample_evenly
 from registry.subjects import Box, Candidate, Mask, Prompt
 
 NUM_FRAMES = 3  # of a shot, on which the detector runs
@@ -56,14 +56,14 @@ class Survey:
 
     def knows_subject(self, keyframes: Sequence[Keyframe]) -> bool:
         """Return whether the detector is sure of one class for what moves, in most frames."""
-        frames = [self._look(keyframe) for keyframe in _sample(keyframes, NUM_FRAMES)]
+        frames = [self._look(keyframe) for keyframe in sample_evenly(keyframes, NUM_FRAMES)]
         best = [rows[0].detection for rows in frames if rows and rows[0].is_clear]
         labels = [each.label for each in best if each.label_confidence >= SURE_CONFIDENCE]
         return any(2 * labels.count(label) > len(frames) for label in labels)
 
     def find_candidates(self, keyframes: Sequence[Keyframe]) -> list[Candidate]:
         """Return the subjects of a shot, the most prominent first."""
-        frames = [self._look(keyframe) for keyframe in _sample(keyframes, NUM_FRAMES)]
+        frames = [self._look(keyframe) for keyframe in sample_evenly(keyframes, NUM_FRAMES)]
         sightings = sorted((row for rows in frames for row in rows), key=lambda row: -row.score)
         main = sightings[0] if sightings else None
         if not (main and main.is_clear) and (boxes := self._find_cue_boxes(keyframes)):
@@ -86,7 +86,7 @@ class Survey:
         """Return the box of a clear subject of this kind, in keyframes that have lost theirs."""
         if label == UNKNOWN:
             return next((Prompt(c.box, c.frame) for c in self.find_candidates(keyframes)), None)
-        rows = (row for each in _sample(keyframes, NUM_FRAMES) for row in self._look(each))
+        rows = (row for each in sample_evenly(keyframes, NUM_FRAMES) for row in self._look(each))
         alike = (row for row in rows if row.is_clear and row.detection.label == label)
         return next((Prompt(row.detection.box, row.frame) for row in alike), None)
 
@@ -113,7 +113,8 @@ class Survey:
         stability = cache(lambda row: self._stability(by_number[row.frame], row.detection.box))
         if len(keyframes) == 1 or not main.is_clear or stability(main) >= MIN_STABILITY:
             return main
-        best = (row for each in _sample(keyframes, NUM_CUE_FRAMES) for row in self._look(each)[:1])
+        frames = sample_evenly(keyframes, NUM_CUE_FRAMES)
+        best = (row for each in frames for row in self._look(each)[:1])
         alike = [row for row in best if row.detection.label == main.detection.label]
         alike.sort(key=lambda row: -row.score)
         return max([main, *alike[:NUM_FRAMES]], key=lambda row: row.score * stability(row))
@@ -129,15 +130,9 @@ class Survey:
         return self._sightings[keyframe.number]
 
     def _find_cue_boxes(self, keyframes: Sequence[Keyframe]) -> dict[int, Any]:
-        frames = _sample(keyframes, NUM_CUE_FRAMES)
+        frames = sample_evenly(keyframes, NUM_CUE_FRAMES)
         pairs = zip(frames, self._cues(frames, None))
         return {key.number: mask_box(mask.pixels, mask.window) for key, mask in pairs if mask}
-
-
-def _sample(keyframes: Sequence[Keyframe], count: int) -> list[Keyframe]:
-    """Return evenly spaced keyframes, off the ends, where a subject may enter or leave."""
-    indices = np.unique(((np.arange(count) + 0.5) * len(keyframes) / count).astype(int))
-    return [keyframes[index] for index in indices]
 
 
 def _rate(detection: Any, keyframe: Keyframe) -> _Sighting:

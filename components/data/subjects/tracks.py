@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 
 import numpy as np
@@ -85,6 +85,13 @@ def describe_missing(tracks: Sequence[SubjectTrack], footage: Footage) -> list[s
         places = format_frames(sorted(hidden))
         findings.append(Finding("subject_hidden", message, "info", places=places))
     return findings
+
+
+def describe_brief(numbers: Iterable[int], tracks: Sequence[SubjectTrack]) -> list[str]:
+    """Return a finding for each of these subjects that has no track."""
+    message = "subject {number} is not seen in enough consecutive frames, and is left out."
+    missing = set(numbers) - {track.subject for track in tracks}
+    return [Finding("brief_subject", message, number=number) for number in sorted(missing)]
 
 
 def describe_tracks(tracks: Sequence[SubjectTrack], footage: Footage) -> list[str]:
