@@ -3,6 +3,7 @@
 import contextlib
 import json
 import sqlite3
+from dataclasses import replace
 
 import cv2
 import numpy as np
@@ -12,7 +13,9 @@ from PIL import Image
 import registry
 import zoo
 from components.data.motion.windows import box_centers, draw_mask
+from components.data.store.contact_sheets import TILE_SIZE
 from components.data.store.reader import FrameStore
+from components.data.subjects import keyframes
 from components.data.subjects.find import find_subjects
 from components.data.subjects.footage import Footage
 from components.data.subjects.selection import divide_selection, parse_selection
@@ -22,6 +25,7 @@ from components.detectors.motion import Motion
 from components.detectors.sam2 import SAM2_TINY
 from components.detectors.tracked import DETR, Tracked
 from components.layers.pretrained.object_detector import Detection
+from registry.io.downloads import MissingWeightsError
 from tests.support.pretrained import hub_file_or_skip
 from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
 from tests.support.tiny.recordings import floor
@@ -135,6 +139,36 @@ def test_a_slip_is_named(stand_ins, subject, message):
         find(scene(DOG, OWNER), subject)
 
 
+def test_a_chosen_subject_without_a_clip_is_named(stand_ins):
+    glimpse = BLUE, 16, lambda t: 190 if t == 4 else None
+    found = find(scene(DOG, glimpse), "all")
+    notes = {note.code: note for note in found.notes}
+    assert [track.subject for track in found.tracks] == [1]
+    assert notes["several_subjects"].count("(taken)") == 1
+    assert notes["brief_subject"].values["number"] == 2
+
+
+def test_numbers_choose_among_the_clips_of_motion_if_the_networks_find_none(stand_ins, monkeypatch):
+    found = Motion.find
+    monkeypatch.setattr(Motion, "find", lambda *both: replace(found(*both), doubt="it is odd"))
+    monkeypatch.setattr(ColourDetector, "detect", lambda *_: [])
+    monkeypatch.setattr(Features, "suggest", lambda self, frames, prompt: [None] * len(frames))
+    bodies = (RED, 10, lambda t: 20 + 4 * t), (BLUE, 10, lambda t: 220 - 4 * t)
+    frames = scene(*bodies, length=16, pan=0)
+    _, second = find(frames).tracks
+    [chosen] = find(frames, "2").tracks
+    np.testing.assert_array_equal(chosen.crops, second.crops)
+
+
+def test_a_sheet_shows_the_subjects_of_its_own_recording(stand_ins, tmp_path):
+    clip = write_frames(tmp_path / "walk", scene(DOG, OWNER))
+    write_frames(clip / "alone", scene(DOG))
+    sheet = np.asarray(Image.open(prepare(clip) / "sheets/walk.png").convert("RGB"))
+    tiles = np.split(sheet[-TILE_SIZE:, : 2 * TILE_SIZE], 2, axis=1)
+    for tile, colour in zip(tiles, (RED, BLUE)):
+        assert pixels_of(tile, colour).mean() > 0.5
+
+
 def test_each_recording_gets_its_own_subject(tmp_path):
     paths = [tmp_path / name for name in ("a.mp4", "b.mp4", "c.mp4")]
     first, second, third = divide_selection("a.mp4:5,6@2;b:2;all", paths)
@@ -193,6 +227,17 @@ def test_corrected_labels_go_to_the_stored_crops(stand_ins, tmp_path, monkeypatc
     np.testing.assert_allclose(shift, [[6, 0]], atol=1e-3)
 
 
+def test_stored_crops_are_not_applied_to_a_shortened_recording(stand_ins, tmp_path, capsys):
+    clip, labels = write_frames(tmp_path / "clip", scene(DOG)), tmp_path / "labels.csv"
+    labels.write_text("file,nose_x,nose_y\n002.png,70,60\n007.png,84,60\n")
+    root = prepare(clip, "--set", f"annotations={labels}")
+    (clip / "007.png").unlink()
+    labels.write_text("file,nose_x,nose_y\n002.png,70,60\n")
+    command = ["prepare", "video", str(clip), "--out", str(root), "--set", f"annotations={labels}"]
+    assert main(command) == 2
+    assert "before the content of" in capsys.readouterr().err
+
+
 def test_an_earlier_set_keeps_its_bytes_and_its_finder(stand_ins, tmp_path):
     clip = write_frames(tmp_path / "clip", scene(DOG))
     file = prepare(clip) / "frames.sqlite"
@@ -220,6 +265,25 @@ def test_a_small_subject_before_a_static_camera_needs_no_network(monkeypatch):
     frames = scene((RED, 10, lambda t: 30 + 9 * t), length=20, pan=0)
     [track], [expected] = (find(frames, None, each).tracks for each in (Tracked(), Motion()))
     np.testing.assert_array_equal(track.crops, expected.crops)
+
+
+def test_a_static_camera_s_unknown_subject_needs_only_three_keyframes(stand_ins, monkeypatch):
+    read = []
+    monkeypatch.setattr(keyframes, "shrink", lambda frame: read.append(frame) or frame)
+    frames = scene(((20, 220, 30), 24, lambda t: 30 + 9 * t), length=20, pan=0)
+    assert find(frames).finder == "detectors/motion"
+    assert len(read) == 3
+
+
+def test_missing_weights_of_the_cues_are_asked_for_once(stand_ins, monkeypatch, capsys):
+    def fail(self):
+        raise MissingWeightsError("the Hub is out of reach")
+
+    monkeypatch.setattr(Features, "_backbone", property(fail))
+    finder = Tracked()
+    for _ in range(2):
+        assert "no_subject" in codes(find(scene(), None, finder))
+    assert capsys.readouterr().err.count("out of reach") == 1
 
 
 def test_a_person_who_moves_on_the_spot_is_whole(stand_ins):
@@ -285,6 +349,7 @@ MASK_FORMS = {
     "quantized": lambda mask: Image.fromarray(255 * mask).quantize(2),
     "colour": lambda mask: Image.fromarray(mask[..., None] * np.uint8([0, 90, 200])),
     "cut-out": lambda mask: Image.fromarray(np.dstack([floor(*SIZE), 255 * mask])),
+    "black on nothing": lambda mask: Image.fromarray(np.dstack([0 * mask, 255 * mask])),
     "soft": lambda mask: Image.fromarray(cv2.blur(255 * mask, (3, 3))),
     "half the size": lambda mask: Image.fromarray(255 * mask[::2, ::2]),
 }
@@ -304,6 +369,16 @@ def test_masks_of_ones_own_are_read(tmp_path, form):
     assert worst_iou(track, frames, RED) > 0.92
 
 
+def test_colours_on_a_transparent_background_are_subjects(tmp_path):
+    frames = scene(DOG, OWNER)
+    for t, frame in enumerate(frames):
+        alpha = np.uint8(128) * (pixels_of(frame, RED) | pixels_of(frame, BLUE))
+        Image.fromarray(np.dstack([frame, alpha])).save(tmp_path / f"{t}.png")
+    tracks = find(frames, None, MaskFiles(folder=str(tmp_path))).tracks
+    for track, colour in zip(tracks, (RED, BLUE), strict=True):
+        assert worst_iou(track, frames, colour) > 0.92
+
+
 def test_masks_that_do_not_match_the_frames_are_refused(tmp_path):
     frames = scene(DOG)
     finder = write_masks(tmp_path, frames)
@@ -316,12 +391,17 @@ def test_masks_that_do_not_match_the_frames_are_refused(tmp_path):
         find(frames, None, finder)
 
 
-def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys):
+@pytest.mark.parametrize("is_renamed", [False, True])
+def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys, is_renamed):
     frames = scene(DOG)
     clip, masks = write_frames(tmp_path / "clip", frames), tmp_path / "masks"
     write_masks(masks, frames)
     root = prepare(clip, "--masks", str(masks))
     assert FrameStore(root).describe_finder() == {"finder": {"type": "detectors/tracked"}}
-    write_masks(masks, frames[::-1])
+    if is_renamed:
+        for file in list(masks.iterdir()):
+            file.rename(file.with_stem(f"other_{file.stem}"))
+    else:
+        write_masks(masks, frames[::-1])
     assert main(["prepare", "video", str(clip), "--out", str(root), "--masks", str(masks)]) == 2
     assert "mask files that have changed" in capsys.readouterr().err
