@@ -78,6 +78,15 @@ def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:
     return RunRecord(**values)
 
 
+def is_current_run(folder: Path) -> bool:
+    """Return `RunRecord.is_current` of the run in a folder, without loading its checkpoint."""
+    try:
+        text = (folder / RECORD_FILE).read_text(encoding="utf-8")
+        return read_run_record({RECORD_KEY: text}, folder).is_current
+    except (OSError, ValueError):  # earlier releases wrote no such file
+        return False
+
+
 def read_framing(
     cfg: Mapping[str, Any], state: Mapping[str, Any], folder: Path | None = None
 ) -> Framing:

@@ -15,7 +15,7 @@ from registry.config import init_from
 from registry.config.sections import is_recipe
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
-from registry.io.run_record import read_run_record
+from registry.io.run_record import is_current_run, read_run_record
 from registry.runtime.distributed import log_rank_zero
 from registry.training.engine.custom_hooks import hook_nodes
 from registry.training.resume_checks import config_difference, relevant_values
@@ -113,7 +113,8 @@ def untrained_init_configs(
     """Yield name, folder and config of each init config of a run that is not yet trained."""
     for name, init_cfg in _get_init_configs(cfg).items():
         folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned or {})
-        init_cfg = dict(as_stored(init_cfg, _read_config(folder) or init_cfg, False)[0])
+        stored = _read_config(folder) or init_cfg
+        init_cfg = dict(as_stored(init_cfg, stored, is_current_run(folder))[0])
         last = folder / "last.pth"
         if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
             yield name, folder, init_cfg
@@ -133,7 +134,8 @@ def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Co
     plain = root / name
     own = root / f"{name}-{_digest_settings(cfg)}"
     others = filter(None, (planned.get(plain), _read_config(plain)))
-    is_taken = not all(_trains_alike(other, cfg) for other in others)
+    is_current = is_current_run(plain)
+    is_taken = not all(_trains_alike(other, cfg, is_current) for other in others)
     return own if is_taken or _read_config(own) else plain
 
 
@@ -147,12 +149,13 @@ def _read_config(folder: Path) -> Config | None:
     return json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
 
 
-def _trains_alike(stored: Config, cfg: Config) -> bool:
+def _trains_alike(stored: Config, cfg: Config, is_current: bool) -> bool:
     """Return whether two configs give the same weights, as far as their init configs are known."""
-    if config_difference(stored, cfg, whole_run=True):
+    if config_difference(stored, cfg, whole_run=True, is_current=is_current):
         return False
     theirs, ours = _get_init_configs(stored), _get_init_configs(cfg)
-    return all(_trains_alike(theirs[name], ours[name]) for name in theirs.keys() & ours.keys())
+    names = theirs.keys() & ours.keys()
+    return all(_trains_alike(theirs[name], ours[name], is_current) for name in names)
 
 
 def _digest_settings(cfg: Config) -> str:

@@ -10,6 +10,7 @@ from registry._compat.former_recipe import with_stored_recipe
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
+from registry.io.run_record import RunRecord
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
 from registry.training.stages import untrained_init_configs
@@ -102,6 +103,15 @@ def test_a_finished_regressor_of_0_5_is_not_trained_again(tmp_path):
     state = checkpoint.load(tmp_path / "one/last.pth") | {"iteration": 800, "config": stored}
     checkpoint.save(state, folder / "last.pth")
     assert untrained() == []
+
+
+def test_a_new_regressor_with_the_settings_of_0_5_does_not_stand_for_the_default(tmp_path):
+    RunRecord(config=REGRESSOR).save(tmp_path / REGRESSOR)
+    (tmp_path / REGRESSOR / "config.json").write_text(json.dumps(LAST_RELEASED[REGRESSOR]))
+    given = load_config(NAME)
+    ((_, folder, cfg),) = untrained_init_configs(given, tmp_path / NAME)
+    assert folder.name != REGRESSOR
+    assert cfg == given["origins"][REGRESSOR]
 
 
 @pytest.mark.parametrize("released", [RELEASED, LAST_RELEASED])
