@@ -8,10 +8,11 @@ import pytest
 import yaml
 
 import zoo
+from components.data.motion.precompute_flow import prepare_flow
 from components.data.subjects.find import PREPARE_AGAIN_HINT
-from registry import Finding
+from registry import ConfigError, Finding
 from registry.evaluation.results_table import store_notes
-from registry.findings import warn, with_origin
+from registry.findings import collect_findings, warn, with_origin
 from registry.subjects import Subjects
 from tests.support.tiny.handheld import shot, write_frames
 from zoo.cli import main
@@ -56,3 +57,13 @@ def test_prepare_advises_and_lists_findings_in_any_wording(tmp_path, register, m
     values = {each["code"]: each["values"] for each in findings}
     assert values["uncertain_subject"]["doubt"] == "fog"
     assert values["finder_note"]["text"] == "a {plain} note"
+
+
+def test_the_note_on_another_flow_estimator_is_a_finding():
+    dataset = {"type": "datasets/flow_pairs"}
+    loss = {"type": "losses/flow_agreement", "weights": "torchvision"}
+    lines = []
+    with collect_findings() as findings, pytest.raises(ConfigError):  # it names no folder
+        prepare_flow({"data": {"train": dataset}, "losses": {"flow": loss}}, say=lines.append)
+    assert [finding.code for finding in findings] == ["other_flow_estimator"]
+    assert lines == [findings[0].line]

@@ -26,7 +26,7 @@ from components.layers.pretrained.raft import Raft
 from registry.build import build
 from registry.data.loader import init_worker
 from registry.errors import ConfigError
-from registry.findings import Finding
+from registry.findings import Finding, format_line
 from registry.io import provenance
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_folder
@@ -75,11 +75,10 @@ def prepare_flow(
                 "the same with {estimator}. Give --estimator {network}, or train with "
                 "weights=None of that loss."
             )
-            say(
-                Finding(
-                    "other_flow_estimator", message, "note", network=network, estimator=estimator
-                ).line
+            note = Finding(
+                "other_flow_estimator", message, "note", network=network, estimator=estimator
             )
+            say(format_line(note))
     out = out or node.get("flow", "exact")
     if out in ("exact", "dis"):
         raise ConfigError(
