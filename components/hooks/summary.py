@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -28,6 +27,7 @@ from registry.findings import as_finding, format_line
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
+from registry.runtime.allocator import peak_memory
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
 from registry.training.optim.lr_schedule import lr_factor
@@ -255,13 +255,8 @@ def describe_peak_memory() -> str:
     device = select_device()
     if device.type == "cuda":
         return f"{torch.cuda.max_memory_allocated(device) / 2**30:.1f} GB of GPU memory"
-    try:
-        import resource
-    except ImportError:  # Windows
-        return "memory unknown"
-    peak_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    peak_bytes *= 1 if sys.platform == "darwin" else 1024
-    return f"{peak_bytes / 2**20:.0f} MB of memory"
+    peak_bytes = peak_memory()
+    return f"{peak_bytes / 2**20:.0f} MB of memory" if peak_bytes else "memory unknown"
 
 
 def describe_pixel_error(records: list[dict[str, Any]]) -> Iterator[str]:

@@ -1,8 +1,9 @@
-"""Settings of glibc's allocator, which holds CPU tensors; without glibc they do nothing."""
+"""The memory of this process, and settings of glibc's allocator, which do nothing without it."""
 
 from __future__ import annotations
 
 import ctypes
+import sys
 from contextlib import suppress
 
 
@@ -26,3 +27,13 @@ def release_freed_memory() -> None:
     """Give the system back the free pages within the heap; no setting changes."""
     with suppress(AttributeError, TypeError):  # other systems have no malloc_trim
         ctypes.CDLL(None).malloc_trim(0)
+
+
+def peak_memory() -> int:
+    """Return the most bytes that this process has had in memory; 0 on Windows."""
+    try:
+        import resource
+    except ImportError:
+        return 0
+    unit = 1 if sys.platform == "darwin" else 1024
+    return unit * resource.getrusage(resource.RUSAGE_SELF).ru_maxrss

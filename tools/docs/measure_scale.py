@@ -34,9 +34,10 @@ from registry.data.loader import LazyDatasets, SeededDataset
 from registry.evaluation.evaluator import evaluate
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
+from registry.runtime.allocator import peak_memory
 from registry.type_aliases import Array
 from zoo.benchmark.processes import Checkout
-from zoo.training.scoring_memory import estimate_growth, peak_memory
+from zoo.training.scoring_memory import estimate_growth
 
 FIT_FRAMES = 800_000
 TEST_FRAMES = 90_000

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -14,7 +13,7 @@ from registry.build import build, build_model
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, train_loader
-from registry.runtime.allocator import keep_freed_memory
+from registry.runtime.allocator import keep_freed_memory, peak_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
 from registry.runtime.memory_format import to_channels_last
 from registry.training.memory.activation_checkpoint import enable_checkpointing
@@ -105,12 +104,7 @@ class StepServer:
     def _peak_memory(self) -> int | None:
         if self.device == "cuda":
             return torch.cuda.max_memory_allocated()
-        try:
-            import resource
-        except ImportError:  # Windows
-            return None
-        unit = 1 if sys.platform == "darwin" else 1024
-        return unit * resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+        return peak_memory() or None
 
 
 def handle_requests(server: StepServer, requests: Iterable[str]) -> Iterator[dict[str, Any]]:

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -16,6 +15,7 @@ from components.ops.stats.ridge import MAX_FIT_FRAMES
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
+from registry.runtime.allocator import peak_memory
 from registry.training.job import Job
 
 # the frames that are assumed while a dataset is missing; those of Human3.6M for an unlisted one
@@ -73,16 +73,6 @@ def estimate_growth(
     working = max(WORKING_COPIES * max(sizes), baselines)  # one is freed before the other begins
     images = MAX_MEMORY_BYTES * len(frames)  # at most; the baselines keep the rest on the disk
     return NUM_NETWORKS * sum(sizes) + working + images + INDEX_BYTES * sum(frames.values())
-
-
-def peak_memory() -> int:
-    """Return the most bytes that this process has had in memory; 0 on Windows."""
-    if sys.platform == "win32":
-        return 0
-    import resource
-
-    unit = 1 if sys.platform == "darwin" else 1024
-    return unit * resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
 
 
 def _count_frames(datasets: LazyDatasets) -> dict[str, int]:
