@@ -25,7 +25,7 @@ from registry.contract import Batch, Outputs, need
 from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
 from registry.findings import Finding, OutOfDistributionWarning, warn
 from registry.framing import unwrap_dataset
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.runtime import shell
 
 NUM_FIT_IMAGES = 256  # training images that are measured
@@ -205,8 +205,7 @@ def _iter_images(
 def save_ood_detector(detector: OodDetector | None, work_dir: Path) -> None:
     """Write ``usual.json`` of a run, if there is anything to write."""
     if detector is not None:
-        with atomic_write(work_dir / "usual.json") as temporary:
-            temporary.write_text(json.dumps(asdict(detector), indent=2) + "\n", encoding="utf-8")
+        write_json(work_dir / "usual.json", asdict(detector))
 
 
 def load_ood_detector(source: Mapping[str, Any] | Path | None) -> OodDetector | None:

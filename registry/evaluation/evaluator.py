@@ -7,7 +7,6 @@ keypoint metrics run once for all metrics that name the same class.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -35,7 +34,7 @@ from registry.evaluation.rows import Scores, assemble_rows
 from registry.field_checks import find_missing_field
 from registry.findings import Finding
 from registry.io import checkpoint
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.io.start_weights import Weights, find_changed
 from registry.runtime.work_sharing import map_local
 
@@ -256,5 +255,4 @@ def _check_cacheable(metrics: Metrics) -> None:
 
 def write_metrics(rows: list[dict[str, Any]], path: Path) -> None:
     """Write ``metrics.json`` atomically."""
-    with atomic_write(path) as temporary:
-        temporary.write_text(json.dumps(rows, indent=2) + "\n", encoding="utf-8")
+    write_json(path, rows)

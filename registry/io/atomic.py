@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import json
 import os
 import re
 import signal
@@ -75,6 +76,12 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
         finally:
             with contextlib.suppress(FileNotFoundError, PermissionError):  # Windows: still open
                 temporary.unlink()
+
+
+def write_json(path: Path, value: object, indent: int | None = 2) -> None:
+    """Write plain data as JSON, with :func:`atomic_write`."""
+    with atomic_write(path) as temporary:
+        temporary.write_text(json.dumps(value, indent=indent) + "\n", encoding="utf-8")
 
 
 def shorten(name: str) -> str:

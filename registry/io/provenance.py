@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from registry.errors import ConfigError
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 
 RELEASE = "0.9.0"  # the version in pyproject.toml
 RECORD_FILE = "made_from.json"
@@ -142,5 +142,4 @@ def update_record(folder: Path, **values: Any) -> None:
 
 
 def _write(folder: Path, record: Mapping[str, Any]) -> None:
-    with atomic_write(folder / RECORD_FILE) as temporary:
-        temporary.write_text(json.dumps(record, indent=2) + "\n", encoding="utf-8")
+    write_json(folder / RECORD_FILE, record)

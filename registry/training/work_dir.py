@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -15,7 +14,7 @@ from registry.build import build_model
 from registry.config.files import config_name
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.io.folders import claim_folder
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
@@ -92,8 +91,7 @@ def remove_results(work_dir: Path, iteration: int | None = None) -> None:
 
 def save_config(cfg: Mapping[str, Any], work_dir: Path) -> None:
     """Write ``config.json``, which is enough to rebuild the model."""
-    with atomic_write(work_dir / "config.json") as temporary:
-        temporary.write_text(json.dumps(cfg, indent=2) + "\n", encoding="utf-8")
+    write_json(work_dir / "config.json", cfg)
 
 
 def load_pipeline(cfg: Mapping[str, Any], file: str | Path) -> Any:

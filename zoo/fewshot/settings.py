@@ -15,7 +15,7 @@ from components.data.store.reader import STORE_FILE, FrameStore
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.io.downloads import MissingWeightsError
 from registry.runtime import shell
 from registry.runtime.device import select_device
@@ -136,8 +136,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
             "DINOv2 can be downloaded, fit into another --out."
         )
     provenance.write_record(out, "fit", inputs)
-    with atomic_write(file) as temporary:
-        temporary.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
+    write_json(file, settings)
     return has_backbone
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from components.data.formats.text import read_text
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 
 SKELETON_FILE = "skeleton.json"  # in the folder of a dataset
 
@@ -38,5 +38,4 @@ def read_skeleton(file: Path) -> Skeleton:
 
 def write_skeleton(file: Path, skeleton: Skeleton) -> None:
     """Write a skeleton atomically."""
-    with atomic_write(file) as temporary:
-        temporary.write_text(json.dumps(skeleton) + "\n", "utf-8")
+    write_json(file, skeleton, indent=None)

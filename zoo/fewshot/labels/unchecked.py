@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterable, Mapping
 
 from components.data.store.reader import FrameStore
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from zoo.fewshot.labels.label_table import FrameId, frame_name
 
 UNCHECKED_FILE = "unchecked.json"  # in the folder of a dataset, while there are such frames
@@ -39,5 +39,4 @@ def write_unchecked(data: FrameStore, unchecked: Mapping[FrameId, set[str]]) -> 
         file.unlink(missing_ok=True)
         return
     stored = {frame_name(data, frame): sorted(unchecked[frame]) for frame in sorted(unchecked)}
-    with atomic_write(file) as temporary:
-        temporary.write_text(json.dumps(stored) + "\n", "utf-8")
+    write_json(file, stored, indent=None)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from registry.errors import ConfigError
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.runtime.device import select_device
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 
@@ -112,8 +112,7 @@ class Schedule:
 
     def save(self, out: Path) -> None:
         """Write `PLAN_FILE` into a folder."""
-        with atomic_write(out / PLAN_FILE) as temporary:
-            temporary.write_text(json.dumps(asdict(self), indent=2) + "\n", encoding="utf-8")
+        write_json(out / PLAN_FILE, asdict(self))
 
     @classmethod
     def load(cls, file: Path) -> Schedule:
