@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.blocks import init_convolutions
 from components.layers.conv import Conv2d
 
 
@@ -46,8 +47,4 @@ def init_truncated(module: nn.Module, std: float = 0.01) -> None:
 
     Source: imm sec 4
     """
-    for layer in module.modules():
-        if isinstance(layer, nn.Conv2d):
-            nn.init.trunc_normal_(layer.weight, 0.0, std, -2 * std, 2 * std)
-            if layer.bias is not None:
-                nn.init.zeros_(layer.bias)
+    init_convolutions(module, lambda w: nn.init.trunc_normal_(w, 0.0, std, -2 * std, 2 * std))

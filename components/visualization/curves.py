@@ -8,7 +8,10 @@ from collections.abc import Mapping, Sequence
 import cv2
 import numpy as np
 
+from components.visualization.landmarks import make_palette
 from components.visualization.text import draw_text, text_width
+
+LINE_BRIGHTNESS = 170  # of 255; legible on white
 
 
 def plot_curves(
@@ -67,7 +70,7 @@ def plot_curves(
                 cv2.line(canvas, (column, row), (column, row + 4), (150, 150, 150), 1)
             draw_text(canvas, "learning rate", (column - 40, top - 4), 0.35, (110, 110, 110))
     cv2.rectangle(canvas, (left, top), (right, bottom), (40, 40, 40), 1)
-    palette = _dark_palette(max(len(curves), 1))
+    palette = list(map(tuple, make_palette(len(curves), LINE_BRIGHTNESS).tolist()))
     names = sorted(curves, key=lambda name: -curves[name][-1][1])
     label_rows: dict[str, int] = {}
     for name in names:  # labels at the ends of the lines, without overlaps
@@ -91,10 +94,3 @@ def _log_ticks(low: float, high: float) -> list[float]:
     digits = [1] if high - low > 4 else [1, 2, 5] if high - low > 0.7 else list(range(1, 10))
     powers = range(math.floor(low), math.ceil(high) + 1)
     return [d * 10.0**p for p in powers for d in digits if low <= math.log10(d * 10.0**p) <= high]
-
-
-def _dark_palette(count: int) -> list[tuple[int, int, int]]:
-    """Return distinct colours that are legible on white."""
-    hue = np.arange(count) * 179 // max(count, 1)
-    hsv = np.stack((hue, np.full(count, 255), np.full(count, 170)), axis=-1).astype(np.uint8)
-    return [tuple(c) for c in cv2.cvtColor(hsv[None], cv2.COLOR_HSV2RGB)[0].tolist()]

@@ -20,7 +20,7 @@ UNSURE_SCORE = 0.3  # a point with a lower score is drawn as unsure
 RING_MARGIN = 24  # sixteenths of a pixel by which a ring is wider than a dot, so that it is hollow
 
 
-def make_palette(count: int) -> np.ndarray:
+def make_palette(count: int, brightness: int = 255) -> np.ndarray:
     """Return ``count`` distinct RGB colours.
 
     Shapes:
@@ -29,7 +29,7 @@ def make_palette(count: int) -> np.ndarray:
     if not count:  # OpenCV refuses an empty image
         return np.zeros((0, 3), np.uint8)
     hue = np.arange(count) * 179 // count
-    hsv = np.stack((hue, np.full(count, 255), np.full(count, 255)), axis=-1).astype(np.uint8)
+    hsv = np.stack((hue, np.full(count, 255), np.full(count, brightness)), axis=-1).astype(np.uint8)
     return cv2.cvtColor(hsv[None], cv2.COLOR_HSV2RGB)[0]
 
 
