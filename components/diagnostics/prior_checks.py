@@ -89,16 +89,11 @@ def _check_place(poses: Array, subjects: Array | None, names: Sequence[str]) -> 
     if is_outside.mean() > MAX_OUTSIDE_SHARE:
         message = (
             "{share:.0%} of the poses' keypoints lie outside the image, most often {name}. "
-            "{size_advice} Leave out keypoints that your frames do not show with "
-            "data.prior.select."
+            + SIZE_ADVICE
+            + " Leave out keypoints that your frames do not show with data.prior.select."
         )
-        return Finding(
-            "prior_outside",
-            message,
-            share=is_outside.mean(),
-            name=names[is_outside.sum(axis=0).argmax()],
-            size_advice=SIZE_ADVICE,
-        )
+        name = names[is_outside.sum(axis=0).argmax()]
+        return Finding("prior_outside", message, share=is_outside.mean(), name=name)
     if subjects is not None and measure_cover(poses, subjects) >= MIN_COVERED_SHARE:
         return _check_shift(poses, subjects) or _check_length(poses, subjects)
     if (_box_around(poses)[1] < MAX_CORNER_REACH).all():

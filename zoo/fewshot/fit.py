@@ -171,15 +171,8 @@ def _fit(
             "Label more, or leave it out."
         )
     if is_tested and (unused := sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)):
-        message = "{option} has no effect with {min_labelled_frames} or more labels."
-        finding = Finding(
-            "unused_option",
-            message,
-            "note",
-            option=unused[0],
-            min_labelled_frames=MIN_LABELLED_FRAMES,
-        )
-        write_line(finding)
+        message = f"{{option}} has no effect with {MIN_LABELLED_FRAMES} or more labels."
+        write_line(Finding("unused_option", message, "note", option=unused[0]))
     initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)

@@ -54,18 +54,12 @@ def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> 
         shape = "a square" if width == height else "that shape"
         hint = hint or f"Crop it to {shape} around its subject."
         message = (
-            "{name}: images of {columns} x {rows} pixels are squeezed into {width} x {height}, "
-            "and the model has learned from undistorted ones. Do not trust their landmarks. {hint}"
+            "{name}: images of {size[0]} x {size[1]} pixels are squeezed into {model_size[0]} x "
+            "{model_size[1]}, and the model has learned from undistorted ones. Do not trust their "
+            "landmarks. {hint}"
         )
         finding = Finding(
-            "squeezed_images",
-            message,
-            name=name,
-            columns=size[0],
-            rows=size[1],
-            width=width,
-            height=height,
-            hint=hint,
+            "squeezed_images", message, name=name, size=size, model_size=(width, height), hint=hint
         )
         write_line(finding)
 

@@ -189,13 +189,8 @@ def _warn(doubts: dict[str, list[Path]], advice: str) -> None:
     for group, phrases in by_files.items():
         listed, more = ", ".join(map(str, group[:MAX_LISTED_FILES])), len(group) - MAX_LISTED_FILES
         listed += f" and {more} more files" * (more > 0)
-        message = "{listed}: {doubts}. {look} {advice}"
+        message = "{listed}: {doubts}. " + LOOK + " {advice}"
         finding = Finding(
-            "doubtful_skeleton",
-            message,
-            listed=listed,
-            doubts="; ".join(phrases),
-            look=LOOK,
-            advice=advice,
+            "doubtful_skeleton", message, listed=listed, doubts="; ".join(phrases), advice=advice
         )
         warn(finding, stacklevel=4)

@@ -65,16 +65,10 @@ class TransformersBackbone(FeatureStages):
         assumed = HALF_NORMALIZATION if is_half else IMAGENET_NORMALIZATION
         if normalization is None and weights is not None:
             message = (
-                "'{name}' has no {preprocessor_file}, so images are normalised with {assumed}. If "
-                "that is wrong, save the model's image processor in that folder."
+                f"'{{name}}' has no {PREPROCESSOR_FILE}, so images are normalised with "
+                "{assumed}. If that is wrong, save the model's image processor in that folder."
             )
-            finding = Finding(
-                "assumed_normalization",
-                message,
-                name=name,
-                preprocessor_file=PREPROCESSOR_FILE,
-                assumed=assumed,
-            )
+            finding = Finding("assumed_normalization", message, name=name, assumed=assumed)
             warn(finding, stacklevel=2)
         super().__init__(network, normalization or assumed, layers, size)
         # saved with the weights, because those of release 0.5.0 were trained with ImageNet's
