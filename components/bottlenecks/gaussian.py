@@ -6,10 +6,11 @@ from typing import Literal
 
 from torch import Tensor, nn
 
-from components.ops.confidence import concentration
+from components.ops.confidence import MIN_SCORE, concentration
 from components.ops.gaussians import circular, moments, positive_definite, spatial_softmax
 from components.ops.grid import Grid
 from components.ops.image.isotropic import aspect_ratio, covariance_to_isotropic
+from components.ops.stats.calibration import mass_around
 from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
 from registry.roles import BOTTLENECKS
@@ -25,12 +26,14 @@ class Gaussian(nn.Module):
         variance: variance of the fixed covariance; 0.008 in the official BBC configuration.
         temperature: softmax temperature.
         grid: coordinate convention of the map; ``left_edge`` in the official code.
+        score: ``spread`` is how concentrated the map (not its Gaussian) is. ``mass`` is its
+            probability around the landmark, which is low if that lies between two peaks.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
         covariances are positive definite for any input: eigenvalues are at least 1e-6;
-        scores in (0, 1]: how concentrated the map (not its Gaussian) is; not calibrated
+        scores in (0, 1], not calibrated
     Source: factorized sec 3; factorized sec 4.1
     Differs: a stable softmax, and the floor on eigenvalues; the official code overflows and can
         return singular matrices
@@ -39,6 +42,9 @@ class Gaussian(nn.Module):
     reads: Ports = (HEATMAPS,)
     fills = ("cov", "prob", "score")
 
+    # for pickles of earlier releases
+    _scores_mass = False
+
     def __init__(
         self,
         *,
@@ -46,15 +52,20 @@ class Gaussian(nn.Module):
         variance: float = 0.008,
         temperature: float = 1.0,
         grid: Grid = "half_pixel",
+        score: Literal["spread", "mass"] = "spread",
     ) -> None:
         super().__init__()
         self.covariance, self.variance = covariance, variance
         self.temperature, self.grid = temperature, grid
+        self._scores_mass = score == "mass"
 
     def forward(self, maps: Tensor) -> Landmarks:
         prob = spatial_softmax(maps, self.temperature)
         xy, cov = moments(prob, self.grid)
-        score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
+        if self._scores_mass:
+            score = mass_around(prob.detach(), xy.detach()).clamp(MIN_SCORE, 1.0)
+        else:
+            score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
         if self.covariance != "fitted":
             aspect = aspect_ratio(maps)
             unit_circle = circular(xy, 1.0, aspect)

@@ -2,29 +2,25 @@
 
 from __future__ import annotations
 
-from itertools import compress
 from typing import Any
 
-import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.store.training_masks import has_training_masks
 from components.data.subjects.find import POINTING_HINT, PREPARE_AGAIN_HINT
-from components.diagnostics.landmarks import Foreground, measure_landmarks
+from components.diagnostics.landmarks import measure_landmarks
 from components.diagnostics.moving_camera import PREPARE_HINT, moves_without_masks
-from components.ops.pixel_coordinates import to_pixel
-from components.training.fit_encoder import is_frames, iter_masked_images, read_prior_poses
+from components.diagnostics.pose_scores import FramePairs, PoseScores
+from components.training.fit_encoder import is_frames, read_prior_poses
 from registry.data.loader import (
     LazyDatasets,
-    evenly_spaced,
     iter_batches,
     to_batch,
     training_subset,
 )
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
-from registry.type_aliases import Array
+from registry.io.start_weights import Weights, use_weights
 from registry.wording import format_count
 
 NUM_IMAGES = 24
@@ -32,14 +28,36 @@ MIN_IMAGES = 8  # fewer may well show one pose
 BATCH_SIZE = 4
 MIN_SPREAD = 0.5  # percent of the image
 MIN_SHARE_OF_PRIOR = 0.3  # of the spread of its poses, apart from where they are placed
-COVER_RADIUS = 0.25  # of the root of the subject's area
 MIN_ON_SUBJECT = 0.7
 MIN_ON_MOVING = 0.25  # a part that rests is missing from masks by motion
 MIN_ON_FOLLOWED = 0.4  # the same masks, of a subject that moves as a whole
 MIN_DISTINCT_SHARE = 0.5
+MIN_LIMBS = 0.7
+MAX_SLIDING = 0.4
+
+SCORE_WORDS = {
+    "on_subject": "{on_subject:.0%} lie on {what}",
+    "cover": "they cover {cover:.0%} of it",
+    "limbs": "they cover {limbs:.0%} of its limbs",
+    "sliding": "{sliding:.0%} slide over the body",
+}
+ON_BACKGROUND = (
+    "many landmarks do not lie on {what}. Look at the outlines in the set's folder `sheets`. Of "
+    "the configs, discovery_pose keeps to the subject best."
+)
+UNCOVERED_LIMBS = (
+    "the landmarks cover only {limbs:.0%} of the subject's thin parts, such as legs, so they do "
+    "not describe its pose. Use discovery_pose, or raise num_landmarks."
+)
+SLIDING = (
+    "{sliding:.0%} of the landmarks leave their place on the body within a few frames, as when it "
+    "turns fast or is blurred. Use discovery_pose, or label a few frames for keypoint-zoo fit."
+)
 
 
-def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[Finding]:
+def judge_landmarks(
+    pipeline: Any, datasets: LazyDatasets, seed: int, start: Weights | None = None
+) -> list[Finding]:
     """Return the verdict on a run's landmarks and any warnings.
 
     A run that learns from labels gets no verdict, and at most a warning.
@@ -48,13 +66,14 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[Fi
         pipeline: the trained model; it is set to evaluation mode.
         datasets: those of its run.
         seed: ``train.seed``.
+        start: its weights before the first step, which are scored beside it.
     """
     points = predict_some(pipeline, datasets)
     if points is None:
         return []
     warnings = [describe_stillness(points, datasets, seed)]
-    dataset = datasets("train")
-    if datasets.data.annotated or getattr(dataset, "pseudo_labelled", False):
+    frames = unwrap_dataset(datasets("train"))
+    if datasets.data.annotated or getattr(frames, "pseudo_labelled", False):
         return list(filter(None, warnings))
     total = points.shape[1]
     distinct = total - int(measure_landmarks(points.numpy()).duplicate.sum())
@@ -64,23 +83,13 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[Fi
     if distinct < MIN_DISTINCT_SHARE * total:
         message = "most landmarks coincide. Train for longer, or with fewer."
         warnings.append(Finding("coinciding_landmarks", message, **values))
-    frames = unwrap_dataset(dataset)
     records = frames.findings() if is_frames(frames) else []
-    if (shares := _compare_with_masks(pipeline, frames)) is None:
+    details, scores, pose_warnings = _judge_pose(pipeline, frames, start)
+    values |= scores
+    warnings += pose_warnings
+    has_masks = "on_subject" in scores
+    if not has_masks:
         summary += "; without masks, it is unknown whether they lie on the subject"
-    else:
-        what, required = "the subject", MIN_ON_SUBJECT
-        if not any(map(has_training_masks, records)):
-            is_followed = all(map(frames.has_moving_crop, range(len(frames.clip_ranges()))))
-            what, required = "what moves", MIN_ON_FOLLOWED if is_followed else MIN_ON_MOVING
-        values |= {"what": what, "on_subject": shares[0], "cover": shares[1]}
-        summary = "{on_subject:.0%} lie on {what}, and they cover {cover:.0%} of it; " + summary
-        if shares[0] < required:
-            message = (
-                "many landmarks do not lie on {what}. Look at the outlines in the set's folder "
-                "`sheets`. Of the configs, discovery_frames keeps to the subject best."
-            )
-            warnings.append(Finding("landmarks_on_background", message, **values))
     if moves_without_masks(frames):
         message = (
             "the camera moves, and the data have no masks that allow for that. The landmarks may "
@@ -93,8 +102,8 @@ def judge_landmarks(pipeline: Any, datasets: LazyDatasets, seed: int) -> list[Fi
             f"folder `sheets`. {POINTING_HINT} {PREPARE_AGAIN_HINT}"
         )
         warnings.append(Finding("uncertain_subject", message, doubt=doubts[0]))
-    verdict = "doubtful" if any(warnings) else "undecided" if shares is None else "plausible"
-    message = "verdict without labels: {verdict}; " + summary
+    verdict = "doubtful" if any(warnings) else "plausible" if has_masks else "undecided"
+    message = "verdict without labels: {verdict}; " + summary + details
     return [Finding("verdict", message, "info", verdict=verdict, **values), *filter(None, warnings)]
 
 
@@ -148,33 +157,37 @@ def predict_some(pipeline: Any, datasets: LazyDatasets) -> Tensor | None:
     return torch.cat(found)
 
 
-def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:
-    """Return the share of landmarks on a mask, and the share of the mask that is near one.
+def _judge_pose(
+    pipeline: Any, frames: Any, start: Weights | None
+) -> tuple[str, dict[str, Any], list[Finding]]:
+    """Return the words, the values and the warnings for the scores on masks and flow."""
+    scores, at_start = PoseScores(), PoseScores()
+    what, required = "the subject", MIN_ON_SUBJECT
+    if is_frames(frames):
+        pairs = FramePairs(frames)
+        scores = pairs.score(pipeline)
+        if start is not None:
+            with use_weights(pipeline, start):
+                at_start = pairs.score(pipeline)
+        if not pairs.has_sharp_masks:
+            is_followed = all(map(frames.has_moving_crop, range(len(frames.clip_ranges()))))
+            what, required = "what moves", MIN_ON_FOLLOWED if is_followed else MIN_ON_MOVING
 
-    Shapes:
-        (K, 2) in [-1, 1], (H, W) bool with some true pixel
-    """
-    on_subject = ~measure_landmarks(xy[None], [(0, Foreground(mask))]).on_background
-    pixels = np.argwhere(mask)[:, ::-1]
-    points = to_pixel(xy, np.array(mask.shape[::-1]))
-    distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
-    covered = distances.min(axis=1) <= COVER_RADIUS * len(pixels) ** 0.5
-    return float(on_subject.mean()), float(covered.mean())
+    values: dict[str, Any] = {} if scores.on_subject is None else {"what": what}
+    lines = []
+    for name, words in SCORE_WORDS.items():
+        if (share := getattr(scores, name)) is not None:
+            values[name] = share
+            if (first_share := getattr(at_start, name)) is not None:
+                values[f"start_{name}"] = first_share
+                words += f" (before training {{start_{name}:.0%}})"
+            lines.append(f"\n  {words}")
 
-
-@torch.no_grad()
-def _compare_with_masks(pipeline: Any, frames: Any) -> tuple[float, float] | None:
-    """Return the means of `compare_with_mask` over some frames; None without masks."""
-    if not is_frames(frames):
-        return None
-    device = next(pipeline.parameters()).device
-    clips = [clip for _, clip in frames.clip_ranges()]
-    sharp = list(compress(clips, map(has_training_masks, frames.findings())))
-    indices = [index for clip in sharp or clips for index in clip]
-    chosen = [indices[i] for i in evenly_spaced(len(indices), NUM_IMAGES)]
-    shares = []
-    for images, masks in iter_masked_images(frames, chosen, device):
-        landmarks = pipeline.predict(images).landmarks.xy.float().cpu().numpy()
-        pairs = zip(landmarks, masks[:, 0].cpu().numpy() >= 0.5)
-        shares += [compare_with_mask(xy, mask) for xy, mask in pairs if mask.any()]
-    return tuple(np.mean(shares, axis=0).tolist()) if shares else None
+    warnings = []
+    if scores.on_subject is not None and scores.on_subject < required:
+        warnings.append(Finding("landmarks_on_background", ON_BACKGROUND, **values))
+    if scores.limbs is not None and scores.limbs < MIN_LIMBS:
+        warnings.append(Finding("uncovered_limbs", UNCOVERED_LIMBS, **values))
+    if scores.sliding is not None and scores.sliding > MAX_SLIDING:
+        warnings.append(Finding("sliding_landmarks", SLIDING, **values))
+    return "".join(lines), values, warnings

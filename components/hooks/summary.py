@@ -22,6 +22,7 @@ from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
+from registry.data.feature_cache import use_feature_cache
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.findings import as_finding, format_line
 from registry.io.checkpoint import keep_rng_state
@@ -82,7 +83,9 @@ class Summary(Hook):  # type: ignore[misc]
         Args:
             job: a finished job, with ``rows``.
         """
-        images = self._write_images(job)
+        with use_feature_cache(job.feature_cache if job.data.views else None):
+            images = self._write_images(job)
+            verdict = judge_landmarks(job.evaluated(), job.datasets, job.settings.seed, job._start)
         done = f"{job.work_dir}: {format_count(job.iteration, 'iteration')} done"
         if job.iteration < job.settings.iterations:
             done += f" of {job.settings.iterations}, as a hook has stopped the run"
@@ -95,7 +98,6 @@ class Summary(Hook):  # type: ignore[misc]
             "metrics.json": "the scores",
         }
         files = {name: text for name, text in files.items() if (job.work_dir / name).is_file()}
-        verdict = judge_landmarks(job.evaluated(), job.datasets, job.settings.seed)
         job.findings += verdict
         for line in (
             f"{done}, {describe_peak_memory()} at most",

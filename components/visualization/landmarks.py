@@ -135,10 +135,17 @@ def _render_name(name: str, scale: float) -> tuple[np.ndarray, np.ndarray, int]:
 
 
 def overlay(
-    image: Tensor, xy: Tensor, edges: Sequence[Sequence[int]], scale: int = 1, aspect: float = 1.0
+    image: Tensor,
+    xy: Tensor,
+    edges: Sequence[Sequence[int]],
+    scale: int = 1,
+    aspect: float = 1.0,
+    scores: Tensor | None = None,
 ) -> np.ndarray:
     """Draw landmarks in contract coordinates on one image (3, H, W), enlarged as by `enlarge`."""
     canvas = enlarge(image, scale, aspect)
     height, width = canvas.shape[:2]
     xy = xy.detach().float().cpu()
-    return draw_landmarks(canvas, to_pixel(xy, xy.new_tensor((width, height))).numpy(), edges)
+    pixels = to_pixel(xy, xy.new_tensor((width, height))).numpy()
+    confidence = None if scores is None else scores.detach().float().cpu().numpy()
+    return draw_landmarks(canvas, pixels, edges, scores=confidence)

@@ -137,9 +137,13 @@ def draw_frames(pipeline: Any, dataset: Any, frames: int) -> Iterator[np.ndarray
     for arrays in iter_batches(dataset, range(min(frames, len(dataset))), batch_size=16):
         batch = to_batch(arrays, device)
         images, aspect = batch.driving, aspect or pixel_aspect(batch)
-        points = pipeline.predict(images).landmarks.xy
+        landmarks = pipeline.predict(images).landmarks
+        scores = [None] * len(images) if landmarks.score is None else landmarks.score
         scale = max(1, 256 // images.shape[-1])
-        canvases = [overlay(*pair, pipeline.limbs(), scale, aspect) for pair in zip(images, points)]
+        canvases = [
+            overlay(image, xy, pipeline.limbs(), scale, aspect, score)
+            for image, xy, score in zip(images, landmarks.xy, scores)
+        ]
         if animate is not None:
             animated = [enlarge(image, scale, aspect) for image in need(animate(images), "render")]
             source = enlarge(last_item.source[0], scale, aspect)

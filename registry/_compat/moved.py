@@ -224,6 +224,10 @@ _DRAWING = {
 
 # old module -> old name -> "name" in the present module, or "module:name"
 RENAMED = {
+    "components.steps.verdict": {
+        "compare_with_mask": "components.diagnostics.pose_scores:compare_with_mask",
+        "COVER_RADIUS": "components.diagnostics.pose_scores:COVER_RADIUS",
+    },
     "components.bottlenecks.peak": {"mean_near": "mean_around_peak"},
     "components.competitors": {
         "NAMES": "BASELINE_NAMES",

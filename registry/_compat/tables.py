@@ -32,7 +32,8 @@ RETIRED_COMPONENTS: dict[str, str] = {
 LATER_COMPONENTS = frozenset(
     """compositors/coarse decoders/coarse decoders/sanchez detectors/auto detectors/features
     detectors/motion detectors/sam2 encoders/coarse encoders/dve encoders/sanchez
-    detectors/mask_files detectors/tracked transforms/center_weight""".split()  # noqa: SIM905
+    detectors/mask_files detectors/tracked transforms/center_weight datasets/point_tracks
+    pipelines/pose_discovery""".split()  # noqa: SIM905
 )
 # Optional attributes that roles have gained after 0.5.0. Users' classes get no default for them,
 # as it would hide a submodule of that name, so read them with getattr and a default.

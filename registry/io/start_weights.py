@@ -5,7 +5,8 @@ A checkpoint holds only the tensors that training has changed, so no frozen part
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 import torch
@@ -34,6 +35,22 @@ def find_changed(start: Weights, weights: Weights) -> dict[str, Tensor]:
         for name, value in start.items()
         if name not in weights or not torch.equal(value.cpu(), weights[name].cpu())
     }
+
+
+@contextmanager
+def use_weights(pipeline: nn.Module, weights: Weights) -> Iterator[None]:
+    """Give a pipeline other weights within the block, without building it a second time."""
+    tensors = pipeline.state_dict()
+    own = {
+        name: tensors[name].clone() for name in find_changed(weights, tensors) if name in tensors
+    }
+    try:
+        for name in own:
+            tensors[name].copy_(weights[name])
+        yield
+    finally:
+        for name, value in own.items():
+            tensors[name].copy_(value)
 
 
 def with_start(state: dict[str, Any], start: Weights | None) -> dict[str, Any]:

@@ -63,6 +63,7 @@ QUICK = {
     "pipelines/motion_transfer": "fomm_puppets",
     "pipelines/next_frames": "svg_puppets",
     "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
+    "pipelines/pose_discovery": "discovery_pose",
     "pipelines/reconstruction": "keypointgan_puppets",
 }
 # Each adds metrics that need large networks to a config that is trained here.

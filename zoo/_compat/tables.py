@@ -38,7 +38,12 @@ ENTRIES: dict[str, tuple[str, dict[str, Any]]] = {
 
 # Built-in entries since 0.8.0. An index of a user or a plugin that has such a name keeps it.
 _ON_PHOTOS = ("autolink", "dve", "factorized", "imm", "lorenz", "sanchez", "thewlis", "zhang")
-LATER_ENTRIES = {"factorized-clip", "named-ensemble-v2", *(f"{name}-photos" for name in _ON_PHOTOS)}
+LATER_ENTRIES = {
+    "discovery-pose",
+    "factorized-clip",
+    "named-ensemble-v2",
+    *(f"{name}-photos" for name in _ON_PHOTOS),
+}
 
 # Commands whose REF may be a config, with its weights given by --checkpoint.
 CHECKPOINT_COMMANDS = ("animate", "predict")

@@ -1,7 +1,7 @@
 """Distil a model into a fast network, or adapt it to a video.
 
-  keypoint-zoo train discovery_frames --cfg-options data.train.root=photos
-  keypoint-zoo distill work_dirs/discovery_frames photos --out work_dirs/small
+  keypoint-zoo train discovery_pose --cfg-options data.train.root=photos
+  keypoint-zoo distill work_dirs/discovery_pose photos --out work_dirs/small
   keypoint-zoo predict work_dirs/small clip.mp4 --out results
 
 Trains the config distilled_frames on the teacher's landmarks in unlabelled

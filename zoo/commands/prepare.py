@@ -323,7 +323,7 @@ def _prepare_dataset(
                 "next, to track body parts that you name, label them in a few frames:",
                 f"  keypoint-zoo annotate {shell.quote(str(folder))} --points nose,tail_base",
                 "or, to discover landmarks without labels (append rotation=180 for a top view):",
-                f"  keypoint-zoo train discovery_frames --cfg-options {option}",
+                f"  keypoint-zoo train discovery_pose --cfg-options {option}",
             ]
     return CommandResult(document, lines)
 

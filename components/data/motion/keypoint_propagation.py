@@ -16,6 +16,8 @@ from typing import NamedTuple
 import torch
 from torch import Tensor
 
+from components.data.media.resize import fit_image
+from components.data.motion.cuts import is_cut
 from components.data.motion.optical_flow import dis_flow
 from components.ops.grid import axis, plane
 from components.ops.stats.calibration import TOLERANCE, mass_around
@@ -24,6 +26,8 @@ from components.ops.warp import warp
 from registry.type_aliases import Array
 
 GRID_SIZE = 48
+MAX_KEYFRAME_STEP = 4  # frames; over more, the optical flow loses the limbs
+FLOW_SIZE = 256  # pixels
 HEATMAP_DEVIATION = 0.06
 RIDGE_PENALTY = 1.0
 MATCH_LOGIT = 7.0  # of a place that looks just like the labelled one, against one that does not
@@ -50,6 +54,13 @@ def estimate_transition(images: Sequence[Array]) -> Transition:
     return Transition(_chain_flow(images), _chain_flow(images[::-1]))
 
 
+def link_frames(images: Sequence[Array]) -> Transition | None:
+    """Return the transition over consecutive frames (H, W, 3) of any size; None across a cut."""
+    if any(is_cut(*pair) for pair in pairwise(images)):
+        return None
+    return estimate_transition([fit_image(image, FLOW_SIZE)[0] for image in images])
+
+
 def propagate_keypoints(
     features: Tensor, transitions: Sequence[Transition | None], labels: Tensor
 ) -> Tensor:
@@ -71,11 +82,11 @@ def propagate_keypoints(
     best = heatmaps[is_labelled].amax(dim=(0, 2, 3), keepdim=True).clamp(min=1e-6)
     heatmaps = heatmaps / best
     logits = MATCH_LOGIT * heatmaps
-    logits[is_given] = -0.5 * (_distances(labels[is_given]) / LABEL_DEVIATION) ** 2
+    logits[is_given] = -0.5 * (cell_distances(labels[is_given]) / LABEL_DEVIATION) ** 2
     likelihood = logits.flatten(2).softmax(dim=-1).view_as(logits)
 
-    posterior = _forward_backward(likelihood.clamp(min=MIN_PROBABILITY**2), transitions)
-    xy = _find_peaks(posterior)
+    posterior = forward_backward(likelihood.clamp(min=MIN_PROBABILITY**2), transitions)
+    xy = find_peaks(posterior)
     is_kept = mass_around(posterior, xy) >= MIN_MASS
     is_kept &= (posterior * heatmaps).sum(dim=(2, 3)) >= MIN_MATCH
     for t in range(len(xy)):
@@ -93,8 +104,8 @@ def _chain_flow(images: Sequence[Array]) -> Tensor:
     return grid[0]
 
 
-def _forward_backward(likelihood: Tensor, transitions: Sequence[Transition | None]) -> Tensor:
-    """Return the probabilities (T, J, G, G) given the likelihoods of all keyframes."""
+def forward_backward(likelihood: Tensor, transitions: Sequence[Transition | None]) -> Tensor:
+    """Return the probabilities (T, J, G, G) given the positive likelihoods of all keyframes."""
     posterior = likelihood.clone()
     for t, transition in enumerate(transitions):
         if transition is not None:
@@ -113,9 +124,9 @@ def _forward_backward(likelihood: Tensor, transitions: Sequence[Transition | Non
 def _move(prob: Tensor, grid: Tensor) -> Tensor:
     """Return probabilities (J, G, G) in the keyframe whose cells come from ``grid``."""
     moved = warp(prob[None], grid[None], padding="border")[0]
-    followed = _blur(moved, FLOW_DEVIATION)
+    followed = blur(moved, FLOW_DEVIATION)
     # The crop follows the body, so a limb that the flow has lost is often near its old place.
-    jumped = _blur((prob + moved) / 2, JUMP_DEVIATION)
+    jumped = blur((prob + moved) / 2, JUMP_DEVIATION)
     return torch.lerp(followed, jumped, JUMP_PROBABILITY) + MIN_PROBABILITY
 
 
@@ -123,24 +134,25 @@ def _returns_to_label(features: Tensor, xy: Tensor, references: Tensor, labels: 
     """Return which points (J,) of a keyframe, matched back, are found at one of their labels."""
     weights = fit_readout(features[None], xy[None], HEATMAP_DEVIATION, RIDGE_PENALTY)
     heatmaps = apply_readout(references, weights, GRID_SIZE)
-    at_label = torch.where(_distances(labels) < TOLERANCE, heatmaps, -torch.inf)
+    at_label = torch.where(cell_distances(labels) < TOLERANCE, heatmaps, -torch.inf)
     return at_label.amax(dim=(0, 2, 3)) > MIN_RETURN * heatmaps.amax(dim=(0, 2, 3))
 
 
-def _find_peaks(prob: Tensor) -> Tensor:
+def find_peaks(prob: Tensor) -> Tensor:
     """Return the mean (T, J, 2) of each map around its highest peak."""
     cells = plane(GRID_SIZE, GRID_SIZE).reshape(-1, 2)
-    peaks = cells[_blur(prob, PEAK_DEVIATION).flatten(2).argmax(dim=-1)]
-    return _normalize(prob * (_distances(peaks) < TOLERANCE)).flatten(2) @ cells
+    peaks = cells[blur(prob, PEAK_DEVIATION).flatten(2).argmax(dim=-1)]
+    return _normalize(prob * (cell_distances(peaks) < TOLERANCE)).flatten(2) @ cells
 
 
-def _distances(xy: Tensor) -> Tensor:
+def cell_distances(xy: Tensor) -> Tensor:
     """Return the distance (..., G, G) of each cell from points (..., 2)."""
-    distances: Tensor = (plane(GRID_SIZE, GRID_SIZE) - xy[..., None, None, :]).norm(dim=-1)
-    return distances
+    squares = (axis(GRID_SIZE) - xy[..., None]).square()
+    return (squares[..., 0, None, :] + squares[..., 1, :, None]).sqrt()
 
 
-def _blur(maps: Tensor, deviation: float) -> Tensor:
+def blur(maps: Tensor, deviation: float) -> Tensor:
+    """Convolve maps (..., G, G) with a Gaussian whose weights sum to 1."""
     centres = axis(GRID_SIZE)
     kernel = torch.exp(-0.5 * ((centres[:, None] - centres) / deviation) ** 2)
     kernel[kernel < MIN_PROBABILITY] = 0  # subnormal products would be slow

@@ -133,3 +133,10 @@ def test_scores_of_named_joints_follow_the_true_errors(puppets):
     )
     assert of_images > 0.4
     assert of_points > 0.2
+
+
+def test_a_landmark_between_two_peaks_has_no_mass_around_it():
+    maps = torch.full((1, 2, 16, 16), -20.0)
+    maps[0, 0, 8, 5] = maps[0, 1, 8, 5] = maps[0, 1, 8, 10] = 20
+    bottleneck = build({"type": "bottlenecks/gaussian", "score": "mass"}, "model", "bottlenecks")
+    assert bottleneck(maps).score[0].tolist() == pytest.approx([1, 0], abs=0.01)

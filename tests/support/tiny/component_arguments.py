@@ -107,6 +107,11 @@ EXAMPLES = {
         labelled=dict(type="datasets/standin", image_size=16, num_keypoints=4),
         pseudo_labelled=dict(type="datasets/standin", image_size=16, num_keypoints=4),
     ),
+    "datasets/point_tracks": dict(
+        frame_dataset=dict(type="datasets/puppets", image_size=32, clips=2, frames_per_clip=5),
+        encoder=dict(type="encoders/feature_head", **HEAD),
+        num_landmarks=4,
+    ),
     "datasets/poses": dict(source="points.csv", fit="box", edges=((0, 1),)),
     "datasets/puppets": dict(image_size=32, clips=3, frames_per_clip=4),
     "datasets/rodents": dict(image_size=32, clips=3, frames_per_clip=2),
@@ -295,6 +300,13 @@ EXAMPLES = {
         decoder=dict(type="decoders/features", num_landmarks=4, appearance_channels=5, width=4),
         prior=dict(type="priors/unpaired_poses", critic=PATCH, image_size=32, history=0),
         prior_rasterizer=SKELETON,
+    ),
+    "pipelines/pose_discovery": dict(
+        encoder=dict(type="encoders/feature_head", **HEAD),
+        bottleneck=dict(type="bottlenecks/gaussian"),
+        rasterizer=dict(type="rasterizers/gaussian", image_size=32, stride=8),
+        decoder=dict(type="decoders/features", num_landmarks=4, appearance_channels=5, width=4),
+        num_landmarks=4,
     ),
     "pipelines/forecast": dict(
         image_pipeline=dict(

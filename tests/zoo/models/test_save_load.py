@@ -32,7 +32,7 @@ SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "for
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
-SAVED += ["finetuning", "flow_portraits"]
+SAVED += ["finetuning", "flow_portraits", "discovery_pose"]
 
 
 def config(name):
@@ -47,7 +47,7 @@ def config(name):
         model["instance_detector"] = {"type": "detectors/centernet", **CENTERNET}
         model["tracker"] = {"type": "trackers/pose_motion", "memory_s": 3.0}
         return {**cfg, "model": json.loads(json.dumps(model))}
-    if name in ("discovery_frames", "distilled_frames"):
+    if name in ("discovery_frames", "discovery_pose", "distilled_frames"):
         cfg = load_config(name, {"image_size": 64})
         head = cfg["model"].get("teacher", cfg["model"])["encoder"]
         head["encoder"] |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}

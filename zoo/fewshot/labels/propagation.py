@@ -14,7 +14,9 @@ from torch.nn import functional as F
 from components.data.formats.labels import Labels
 from components.data.media.resize import fit_image
 from components.data.motion.keypoint_propagation import (
+    FLOW_SIZE,
     GRID_SIZE,
+    MAX_KEYFRAME_STEP,
     Transition,
     estimate_transition,
     propagate_keypoints,
@@ -41,8 +43,6 @@ from zoo.fewshot.planning.config_options import UPRIGHT_ROTATION_DEG, rotation_s
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, Recipe
 
-MAX_KEYFRAME_STEP = 4  # frames; over more, the optical flow loses the limbs
-FLOW_SIZE = 256  # pixels
 PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone
 MIN_POSE_EXTENT = 0.3  # of the labels in a whole frame, which is 2 wide: about four patches
 MIN_FOUND_SHARE = 0.5  # of the labelled points; a frame with fewer would fit any pose of the prior

@@ -15,7 +15,7 @@ from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
 from components.detectors.tracked import Tracked
 from components.diagnostics.landmarks import measure_landmarks
-from components.diagnostics.verdict import compare_with_mask
+from components.diagnostics.pose_scores import compare_with_mask
 from components.encoders.feature_head import FeatureHead
 from components.ops.stats.patch_features import mask_classifier
 from components.training.fit_encoder import fit_to_images

@@ -1,0 +1,109 @@
+"""Where a body bends: in its thin parts, and in those that move against the rest of it.
+
+Legend: T keyframes, G cells along a side of the grid of `keypoint_propagation`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import cv2
+import numpy as np
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from components.data.motion.keypoint_propagation import GRID_SIZE, Transition
+from components.ops.grid import plane
+from components.ops.stats.patch_readout import unit_patches
+from registry.type_aliases import Array
+
+HALF_WIDTHS = (1.5, 2, 3, 4, 6, 8, 11)  # in cells; of the discs that are fitted into a mask
+DISC_MARGIN = 1.25  # lets a disc reach into the corners of a thick part, which are no limbs
+THINNESS_POWER = 2.0
+MOTION_POWER = 1.0
+MIN_MOTION = 0.3  # of the body's mean, so that a trunk that rests still gets landmarks
+MOTION_PENALTY = 0.003  # of the ridge regression, for features of unit length
+AFFINE_PENALTY = 1e-3  # keeps the fit defined for an empty mask
+EPSILON = 1e-9
+
+
+def weigh_articulation(
+    masks: Tensor, features: Tensor, transitions: Sequence[Transition | None]
+) -> Tensor:
+    """Return how much each cell (T, G, G) deserves a landmark; 0 beside the masks.
+
+    Args:
+        masks: (T, G, G) bool.
+        features: (T, C, h, w).
+        transitions: T - 1; without any, only the shape of the masks counts.
+    """
+    weights = torch.from_numpy(np.stack([weigh_thin_parts(mask) for mask in masks.numpy()]))
+    if any(transitions):
+        weights *= _expect_motion(masks, features, transitions) ** MOTION_POWER
+    return weights
+
+
+def weigh_thin_parts(mask: Array) -> Array:
+    """Return weights (G, G) float32 that are largest along the middle of a mask's thin parts."""
+    depth = measure_depth(mask)
+    half_width = np.full_like(depth, HALF_WIDTHS[0])
+    for radius in HALF_WIDTHS[1:]:
+        half_width[fill_with_discs(depth, radius)] = radius
+    weights: Array = (depth / half_width).clip(max=1) / half_width**THINNESS_POWER
+    return weights
+
+
+def measure_depth(mask: Array) -> Array:
+    """Return each pixel's distance (H, W) float32 from the nearest one beside a bool mask."""
+    return cv2.distanceTransform(mask.astype(np.uint8), cv2.DIST_L2, 5).clip(max=max(mask.shape))
+
+
+def fill_with_discs(depth: Array, radius: float) -> Array:
+    """Return the pixels (H, W) bool of those parts of a mask into which such a disc fits."""
+    is_centre = depth >= radius
+    if not is_centre.any():
+        return is_centre
+    return measure_depth(~is_centre) <= DISC_MARGIN * radius
+
+
+def _expect_motion(
+    masks: Tensor, features: Tensor, transitions: Sequence[Transition | None]
+) -> Tensor:
+    """Return how far cells (T, G, G) of such looks usually move against the body; 1 is its mean.
+
+    The regression from the features also finds a hand while it rests, and averages the flow's
+    errors away.
+    """
+    size = features.shape[-2:]
+    linked = [t for t, transition in enumerate(transitions) if transition]
+    flows = [each.forward - plane(GRID_SIZE, GRID_SIZE) for each in transitions if each]
+    speeds = torch.stack(list(map(_measure_bending, flows, masks[linked])))
+    targets = F.adaptive_avg_pool2d(speeds, size).flatten()
+    shares = F.adaptive_avg_pool2d(masks[linked].float(), size).flatten()
+    shares = shares / shares.sum().clamp(min=EPSILON)
+    targets = targets / (shares @ targets).clamp(min=EPSILON)
+
+    patches = F.pad(unit_patches(features), (0, 1), value=1)
+    inputs = patches[linked].flatten(0, 1)
+    expected = patches @ _fit_ridge(inputs, targets, shares, MOTION_PENALTY)
+    enlarged = F.interpolate(expected.view(-1, 1, *size), GRID_SIZE, mode="bicubic")
+    return enlarged[:, 0].clamp(min=MIN_MOTION)
+
+
+def _measure_bending(flow: Tensor, mask: Tensor) -> Tensor:
+    """Return the length (G, G) of a flow (G, G, 2), less the affine motion of the whole mask."""
+    cells = F.pad(plane(GRID_SIZE, GRID_SIZE), (0, 1), value=1)
+    affine = _fit_ridge(
+        cells.flatten(0, 1), flow.flatten(0, 1), mask.flatten().float(), AFFINE_PENALTY
+    )
+    lengths: Tensor = (flow - cells @ affine).norm(dim=-1)
+    return lengths
+
+
+def _fit_ridge(inputs: Tensor, targets: Tensor, weights: Tensor, penalty: float) -> Tensor:
+    """Return the map from inputs (N, C) to targets (N, ...), given the rows' weights (N,)."""
+    weighted = inputs.T * weights
+    gram = weighted @ inputs + penalty * torch.eye(inputs.shape[1])
+    solution: Tensor = torch.linalg.solve(gram, weighted @ targets)
+    return solution

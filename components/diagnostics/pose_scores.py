@@ -1,0 +1,107 @@
+"""Score discovered landmarks on a few pairs of training frames, by their masks and their flow."""
+
+from __future__ import annotations
+
+from itertools import compress
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from components.data.motion.keypoint_propagation import link_frames
+from components.data.store.training_masks import has_training_masks
+from components.data.wrapped_frames import read_rgb
+from components.diagnostics.landmarks import Foreground, measure_landmarks
+from components.diagnostics.limbs import cover_limbs, find_sliding
+from components.ops.pixel_coordinates import to_pixel
+from registry.data.loader import collate, evenly_spaced, to_batch
+from registry.type_aliases import Array
+
+NUM_PAIRS = 12
+PAIR_GAP = 8  # frames; long enough for a landmark to slide, and short enough for the flow
+COVER_RADIUS = 0.25  # of the root of the subject's area
+MIN_LIMB_SHARE = 0.03  # of the subject's area; a face or a ball has no limbs
+MIN_FOLLOWED = 24  # landmarks that the flow has carried, in all pairs together
+
+
+class PoseScores(NamedTuple):
+    """Shares from 0 to 1; None where the data cannot tell.
+
+    Attributes:
+        on_subject: of the landmarks, those on the mask.
+        cover: of the mask, what is near a landmark.
+        limbs: the same for its thin parts. Masks by motion are too rough for it.
+        sliding: of the landmarks, those that leave their place on the body within `PAIR_GAP`.
+    """
+
+    on_subject: float | None = None
+    cover: float | None = None
+    limbs: float | None = None
+    sliding: float | None = None
+
+
+class FramePairs:
+    """Frames from all over a ``datasets/frames``, on which several models can be scored alike."""
+
+    def __init__(self, frames: Any) -> None:
+        clips = [clip for _, clip in frames.clip_ranges()]
+        sharp = list(compress(clips, map(has_training_masks, frames.findings())))
+        self.has_sharp_masks = bool(sharp)
+        spans = [
+            clip[t : t + PAIR_GAP + 1]
+            for clip in sharp or clips
+            for t in range(max(len(clip) - PAIR_GAP, min(len(clip), 1)))
+        ]
+        spans = [spans[i] for i in evenly_spaced(len(spans), NUM_PAIRS)]
+        ends = sorted({index for span in spans for index in (span[0], span[-1])})
+        self.images = {index: frames.image(index) for index in ends}
+        masks = {index: frames.subject_mask(index) for index in ends}
+        self.masks = {i: m >= 0.5 for i, m in masks.items() if m is not None and m.max() >= 0.5}
+        self.transitions = {
+            (span[0], span[-1]): link_frames([read_rgb(frames, index) for index in span])
+            for span in spans
+            if len(span) > 1
+        }
+
+    def score(self, pipeline: Any) -> PoseScores:
+        """Return the scores of a pipeline in evaluation mode."""
+        points = {index: _predict(pipeline, image) for index, image in self.images.items()}
+        has_slid = [
+            each
+            for (first, last), transition in self.transitions.items()
+            if transition is not None
+            for each in find_sliding(points[first], points[last], transition)
+        ]
+        sliding = float(np.mean(has_slid)) if len(has_slid) >= MIN_FOLLOWED else None
+        if not self.masks:
+            return PoseScores(sliding=sliding)
+        masked = [(points[index].numpy(), mask) for index, mask in self.masks.items()]
+        on_subject, cover = np.mean([compare_with_mask(*each) for each in masked], axis=0).tolist()
+        is_covered = np.concatenate([cover_limbs(*each) for each in masked])
+        area = sum(mask.sum() for mask in self.masks.values())
+        has_limbs = self.has_sharp_masks and len(is_covered) >= MIN_LIMB_SHARE * area
+        limbs = float(is_covered.mean()) if has_limbs else None
+        return PoseScores(on_subject, cover, limbs, sliding)
+
+
+def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:
+    """Return the share of landmarks on a mask, and the share of the mask that is near one.
+
+    Shapes:
+        (K, 2) in [-1, 1], (H, W) bool with some true pixel
+    """
+    on_subject = ~measure_landmarks(xy[None], [(0, Foreground(mask))]).on_background
+    pixels = np.argwhere(mask)[:, ::-1]
+    points = to_pixel(xy, np.array(mask.shape[::-1]))
+    distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
+    covered = distances.min(axis=1) <= COVER_RADIUS * len(pixels) ** 0.5
+    return float(on_subject.mean()), float(covered.mean())
+
+
+@torch.no_grad()
+def _predict(pipeline: Any, image: Array) -> Tensor:
+    """Return the landmarks (K, 2) of an image (H, W, 3) uint8, on the CPU."""
+    batch = to_batch(collate([{"target": image}]), next(pipeline.parameters()).device)
+    xy: Tensor = pipeline.predict(batch.driving).landmarks.xy[0]
+    return xy.float().cpu()

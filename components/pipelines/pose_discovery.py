@@ -1,0 +1,62 @@
+"""Discover landmarks that describe a pose, and keep the skeleton that joins them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from components.pipelines.feature_reconstruction import FeatureReconstruction
+from components.rendering.select_limbs import select_limbs
+from registry.data.loader import RunCache
+from registry.protocols import Bottleneck, Decoder, Encoder, Rasterizer
+from registry.roles import PIPELINES
+
+
+@PIPELINES.register_module("pipelines/pose_discovery")
+class PoseDiscovery(FeatureReconstruction):
+    """``pipelines/feature_reconstruction`` whose limbs are the skeleton of its training data.
+
+    ``datasets/point_tracks`` finds such a skeleton. It is stored with the weights, so results and
+    published models have it. With other data, the model keeps the limbs that it has, at first none.
+
+    Args:
+        encoder, bottleneck, rasterizer, decoder: as in ``pipelines/feature_reconstruction``.
+        num_landmarks: K.
+
+    Source: lee sec 1.1
+    Differs: features are reconstructed instead of pixels, and the landmarks are joined by limbs
+    """
+
+    adjacency: Tensor
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        rasterizer: Rasterizer,
+        decoder: Decoder,
+        num_landmarks: int,
+    ) -> None:
+        super().__init__(
+            encoder=encoder, bottleneck=bottleneck, rasterizer=rasterizer, decoder=decoder
+        )
+        self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Fit the encoder to the images of ``data.train``, and take their ``skeleton``.
+
+        Raises:
+            ConfigError: they show no object.
+        """
+        if skeleton := getattr(dataset, "skeleton", None):
+            self.adjacency.zero_()
+            for limb in skeleton:
+                self.adjacency[limb] = 1
+        return super().prepare(dataset, cache)
+
+    def limbs(self) -> list[tuple[int, int]]:
+        """Return the limbs of the skeleton."""
+        return select_limbs(self.adjacency)

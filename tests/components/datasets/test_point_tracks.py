@@ -1,0 +1,122 @@
+"""`discovery_pose` learns from tracks that its dataset finds, and keeps their skeleton."""
+
+import cv2
+import numpy as np
+import pytest
+import torch
+from scipy.sparse.csgraph import connected_components
+
+import zoo
+from components.datasets import point_tracks
+from components.datasets.point_tracks import select_keyframes
+from registry import load_config, train
+from tests.support.tiny import biped, discovery
+from tests.support.tiny.handheld import write_frames
+
+NUM_LANDMARKS = 6
+
+
+def config(root, **more):
+    options = {
+        "image_size": 64,
+        "num_landmarks": NUM_LANDMARKS,
+        "model.decoder.appearance_channels": 8,
+        "model.rasterizer.map_size": 8,
+        "data.train.root": str(root),
+        "train.iterations": 2,
+        "train.batch_size": 4,
+        "train.lr_factors": (),
+        "train.log_every": 0,
+    }
+    for head in ("model.encoder", "data.train.encoder"):
+        options |= {f"{head}.encoder": discovery.BACKBONE, f"{head}.features": 8}
+    return load_config("discovery_pose", options | more)
+
+
+@pytest.fixture
+def clip(tmp_path):
+    return write_frames(tmp_path / "clip", [biped.image(t) for t in range(10)])
+
+
+@pytest.fixture
+def transitions(monkeypatch):
+    """Collect which keyframes are linked, for each search for tracks."""
+    links, discover = [], point_tracks.discover_tracks
+
+    def record(features, masks, transitions, *args):
+        links.append([each is not None for each in transitions])
+        return discover(features, masks, transitions, *args)
+
+    monkeypatch.setattr(point_tracks, "discover_tracks", record)
+    return links
+
+
+def test_short_clips_are_followed_whole_and_long_ones_in_spans():
+    assert select_keyframes([2, 1], 8) == [(0, 0), (0, 1), (1, 0)]
+    assert select_keyframes([12], 6) == [(0, t) for t in range(0, 12, 2)]
+    times = [t for _, t in select_keyframes([6400], 16)]
+    assert times == [*range(0, 32, 4), *range(6368, 6400, 4)]
+    assert len(select_keyframes([1] * 100, 3)) == 3
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_the_model_keeps_a_tree_of_limbs_in_its_package_and_its_results(clip, tmp_path):
+    job = train(config(clip), tmp_path / "run")
+    assert "verdict without labels" in job.summary
+    zoo.save(zoo.load(tmp_path / "run"), tmp_path / "package", name="biped", license="mit")
+    edges = zoo.predict(tmp_path / "package", clip).edges
+    assert list(map(tuple, edges)) == job.datasets("train").skeleton
+    adjacency = np.zeros((NUM_LANDMARKS, NUM_LANDMARKS))
+    adjacency[tuple(np.transpose(edges))] = 1
+    assert len(edges) == NUM_LANDMARKS - 1
+    assert connected_components(adjacency)[0] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_a_resumed_run_reads_its_tracks_and_ends_as_an_unbroken_one(clip, transitions, tmp_path):
+    whole = train(config(clip, **{"train.iterations": 4}), tmp_path / "whole")
+    train(config(clip), tmp_path / "run")
+    resumed = train(config(clip, **{"train.iterations": 4}), tmp_path / "run", resume="auto")
+    assert transitions == [[True] * 9] * 2
+    torch.testing.assert_close(
+        resumed.module.state_dict(), whole.module.state_dict(), rtol=0, atol=0
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_no_flow_joins_two_clips_or_two_photographs(transitions, tmp_path):
+    rng = np.random.default_rng(0)
+    noise = rng.integers(256, size=(12, 6, 6, 3), dtype=np.uint8)
+    photographs = [cv2.resize(each, (96, 96), interpolation=cv2.INTER_NEAREST) for each in noise]
+    photographs.append(photographs[-1])
+    (tmp_path / "data").mkdir()
+    write_frames(tmp_path / "data/a", [biped.image(t) for t in range(3)])
+    write_frames(tmp_path / "data/b", [biped.image(t) for t in range(3, 5)])
+    write_frames(tmp_path / "data/c", photographs)
+    train(config(tmp_path / "data"), tmp_path / "run")
+    assert transitions == [[True, True, False, True] + [False] * 13]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_another_method_learns_the_tracks_from_its_pixels(clip, tmp_path):
+    tracks = config(clip)["data"]["train"]
+    model = {
+        "type": "pipelines/detector",
+        "encoder": {"type": "encoders/light_unet", "num_landmarks": NUM_LANDMARKS, "width": 8},
+        "bottleneck": {"type": "bottlenecks/peak"},
+    }
+    cfg = {
+        "model": model,
+        "losses": {"tracks": {"type": "losses/annotated"}},
+        "data": {"train": tracks},
+        "train": {"iterations": 60, "batch_size": 4, "lr": 0.01, "log_every": 0},
+    }
+    job = train(load_config(cfg), tmp_path / "run")
+    item = job.datasets("train").sample(3, None)
+    image = torch.tensor(item["target"]).movedim(-1, 0)[None] / 255
+    xy = job.evaluated().eval().predict(image).landmarks.xy[0].numpy()
+    assert np.median(np.linalg.norm(xy - item["keypoints"], axis=-1)) < 0.1
