@@ -41,9 +41,9 @@ model = dict(
     num_landmarks=num_landmarks,
 )
 losses = dict(
-    tracks=dict(type="losses/annotated", weight=0.3, deviation=0.06),
+    tracks=dict(type="losses/annotated", weight=0.1, deviation=0.06),
     features=dict(type="losses/feature_reconstruction", unusual=3.0),
-    equivariance=dict(type="losses/equivariance_points", weight=1.0, optional=True),
+    equivariance=dict(type="losses/equivariance_points", weight=3.0, optional=True),
 )
 data = dict(
     train=dict(

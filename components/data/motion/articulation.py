@@ -21,7 +21,7 @@ from registry.type_aliases import Array
 HALF_WIDTHS = (1.5, 2, 3, 4, 6, 8, 11)  # in cells; of the discs that are fitted into a mask
 DISC_MARGIN = 1.25  # lets a disc reach into the corners of a thick part, which are no limbs
 THINNESS_POWER = 2.0
-MOTION_POWER = 1.0
+MOTION_POWER = 2.0
 MIN_MOTION = 0.3  # of the body's mean, so that a trunk that rests still gets landmarks
 MOTION_PENALTY = 0.003  # of the ridge regression, for features of unit length
 AFFINE_PENALTY = 1e-3  # keeps the fit defined for an empty mask

@@ -40,13 +40,13 @@ START_JITTER = 0.1  # of a keyframe's merit, so that seeds choose among the good
 NUM_CLUSTER_ITERATIONS = 15
 NUM_COVERED_CELLS = 6000  # a sample of all keyframes, by which candidates are compared
 COVER_DEVIATION = 0.1  # of the area that a point covers
-NUM_REFINEMENTS = 2
+NUM_REFINEMENTS = 3
 PENALTY_PER_FRAME = 0.2  # of the readout that is fitted to all keyframes
 MASK_DEVIATION = 0.03  # by which a point may lie beside the mask
 MASK_LEVEL = 0.7  # of the blurred mask, from which a cell counts fully, as on a thin leg
 BACKGROUND_LOGIT = 3.0  # against a cell beside the mask
 EXCLUSION_DEVIATION = 0.06  # of the area from which a point keeps others away
-EXCLUSION_LOGIT = 2.0  # against a cell that another point surely takes
+EXCLUSION_LOGIT = 4.0  # against a cell that another point surely takes
 MIN_LOGIT = 2 * math.log(MIN_PROBABILITY)
 EPSILON = 1e-6
 
