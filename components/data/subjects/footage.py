@@ -35,6 +35,7 @@ NUM_STEP_PAIRS = 8  # pairs of consecutive frames that are compared; up to twice
 SLOW_PAN_FRAMES = 12  # between two frames that show a pan which consecutive ones hide
 STEP_PERCENTILE = 75
 NUM_BAR_FRAMES = 16
+MAX_BLANK_RANGE = 12  # grey levels between the darkest and the brightest pixel of a blank frame
 
 
 class Footage:
@@ -59,6 +60,7 @@ class Footage:
             frame's size only.
         picture: the rows and columns of a downscaled frame that lie within its bars, if any.
         has_one_size: whether all frames have the same size.
+        blank_frames: the numbers of those that are all black, white or grey.
 
     Raises:
         ValueError: the prompt is not within a frame.
@@ -80,6 +82,7 @@ class Footage:
         self.selection = prompt or Selection()
         self._read = read
         self.num_frames, self.has_one_size = 0, True
+        self.blank_frames: set[int] = set()
         self._triples: list[tuple[Array, Array, Array]] = []  # an earlier frame, and two in a row
         self._cuts = CutDetector()
         self.small = DownscaledFrames(self._iter_checked)
@@ -174,6 +177,8 @@ class Footage:
             if not self.has_one_size:
                 continue
             yield frame
+            if np.ptp(frame) <= MAX_BLANK_RANGE:
+                self.blank_frames.add(self.num_frames - 1)
             self._cuts.update(frame)
             if self._cuts.is_repeat(self.num_frames - 1):
                 continue

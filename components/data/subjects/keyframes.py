@@ -132,11 +132,23 @@ def _choose_frames(
     for start, stop in pairwise((0, *footage.camera.cuts, footage.num_frames)):
         shot = range(start, stop)
         count = math.ceil((len(shot) - 1) / stride) + 1
-        for number in np.rint(np.linspace(start, stop - 1, count)).astype(int).tolist():
+        numbers = np.rint(np.linspace(start, stop - 1, count)).astype(int).tolist()
+        for number in [*numbers, *_find_beside_blanks(numbers, footage.blank_frames)]:
             yield number, shot
         for prompt in footage.selection.all_prompts:
             if prompt.frame in shot:
                 yield prompt.frame, shot
+
+
+def _find_beside_blanks(numbers: Sequence[int], blank: set[int]) -> Iterator[int]:
+    """Yield the nearest frames with a picture on either side of the blank ones of some keyframes.
+
+    A blank keyframe gets no mask, and masks are carried only between two keyframes that have one.
+    """
+    for before, after in pairwise(numbers):
+        if before in blank or after in blank:
+            visible = [t for t in range(before, after + 1) if t not in blank]
+            yield from visible[:1] + visible[-1:]
 
 
 def _add_motion(keyframes: Sequence[Keyframe], footage: Footage) -> None:

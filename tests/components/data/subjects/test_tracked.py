@@ -202,6 +202,19 @@ def test_frames_in_which_the_subject_is_hidden_are_listed(stand_ins, finder):
     assert note.values["places"] == "frames 5-7"
 
 
+@pytest.mark.parametrize("finder", [Tracked, Features])
+@pytest.mark.parametrize(
+    ("black", "kept"), [([16], range(16)), ([0], range(1, 17)), ([0, 1, 2, 16], range(3, 16))]
+)
+def test_black_frames_at_the_ends_cost_no_others(stand_ins, finder, black, kept):
+    frames = scene(DOG, length=17)
+    for t in black:
+        frames[t][:] = 0
+    [track] = find(frames, None, finder()).tracks
+    assert track.frames == kept
+    assert worst_iou(track, frames, RED) > 0.7
+
+
 @pytest.mark.parametrize(
     ("box", "doubt"), [("60,50,20,20", "far beyond"), ("20,5,110,110", "fills little")]
 )
