@@ -17,8 +17,14 @@ from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_keyframes
 from components.data.subjects.shot_search import ShotSearch
-from components.data.subjects.survey import NUM_FRAMES, Survey
-from components.data.subjects.tracks import describe_brief, describe_tracks, jumps_often, link_masks
+from components.data.subjects.survey import NUM_FRAMES, UNKNOWN, Survey
+from components.data.subjects.tracks import (
+    describe_brief,
+    describe_pieces,
+    describe_tracks,
+    jumps_often,
+    link_masks,
+)
 from components.detectors.auto import Auto, is_tiny
 from components.detectors.sam2 import SAM2_TINY, check_input_size
 from registry.errors import ConfigError
@@ -220,6 +226,9 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
         *describe_brief(search.masks, tracks),
         *describe_tracks(tracks, footage),
     ]
+    # the detector's box is around one subject, but that of the cues may be around a group
+    if any(candidate.label == UNKNOWN for candidate in search.candidates):
+        notes += describe_pieces(tracks)
     return Subjects(
         tracks=[_with_whole_crops(track, footage) for track in tracks],
         notes=notes,

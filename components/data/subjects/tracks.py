@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 
+import cv2
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import box_centers, mask_box
 from components.data.subjects.find import describe_absence
 from components.data.subjects.footage import Footage
+from components.data.subjects.keyframes import sample_evenly
 from registry.findings import Finding
 from registry.subjects import Mask, SubjectTrack
 from registry.type_aliases import Array
@@ -24,8 +26,12 @@ MAX_SIZE_JUMP = 2.0  # ratio of its areas in neighbouring keyframes
 MAX_JUMP_SHARE = 0.3  # of the keyframes
 MAY_DIFFER = (
     "the subject is lost and found again at {places}, where it may be another one. Each part is a "
-    "clip of its own. To bind it, add --subject X,Y@FRAME for a frame in each part."
+    "clip of its own. {subject_hint}"
 )
+ONE_BOX_HINT = "To follow only one, give a box around it: --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
+FURTHER_BOX_HINT = "Add --subject LEFT,TOP,WIDTH,HEIGHT@FRAME for each part that has no box yet."
+MIN_PIECE_AREA = 0.2  # of a mask's largest piece; a smaller one may be a hand or a tail
+NUM_PIECE_FRAMES = 16  # of a track, in which the pieces are counted
 
 
 def find_leaps(masks: Sequence[Mask | None]) -> Array:
@@ -106,8 +112,26 @@ def describe_tracks(tracks: Sequence[SubjectTrack], footage: Footage) -> list[st
         and any(prompted.isdisjoint(each.frames) for each in (earlier, later))
     ]
     if returns:
-        findings.append(Finding("subject_may_differ", MAY_DIFFER, places=format_frames(returns)))
+        hint = FURTHER_BOX_HINT if prompted else ONE_BOX_HINT
+        places = format_frames(returns)
+        findings.append(Finding("subject_may_differ", MAY_DIFFER, places=places, subject_hint=hint))
     return findings
+
+
+def describe_pieces(tracks: Sequence[SubjectTrack]) -> list[str]:
+    """Return a finding on the tracks whose masks mostly consist of several large pieces."""
+    frames: list[int] = []
+    for track in tracks:
+        masks = sample_evenly([mask for mask in track.masks if mask], NUM_PIECE_FRAMES)
+        if 2 * sum(map(_has_pieces, masks)) > len(masks):
+            frames += track.frames
+    if not frames:
+        return []
+    message = (
+        "the mask has separate pieces in {places}, which may be several subjects. {subject_hint}"
+    )
+    places = format_frames(frames)
+    return [Finding("mask_in_pieces", message, places=places, subject_hint=ONE_BOX_HINT)]
 
 
 def jumps_often(masks: Sequence[Mask | None]) -> bool:
@@ -115,6 +139,12 @@ def jumps_often(masks: Sequence[Mask | None]) -> bool:
     areas = [mask.pixels.mean() * mask.window[2] * mask.window[3] for mask in masks if mask]
     jumps = [max(pair) > MAX_SIZE_JUMP * min(pair) for pair in pairwise(areas)]
     return sum(jumps) > MAX_JUMP_SHARE * len(jumps)
+
+
+def _has_pieces(mask: Mask) -> bool:
+    statistics = cv2.connectedComponentsWithStats(mask.pixels.astype(np.uint8))[2]
+    areas = statistics[1:, cv2.CC_STAT_AREA]
+    return bool((areas >= MIN_PIECE_AREA * areas.max(initial=0)).sum() > 1)
 
 
 def _is_at_border(boxes: Array, footage: Footage) -> Array:
