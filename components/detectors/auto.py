@@ -8,6 +8,7 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.motion.crop_notes import without_features_hint
 from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
 from components.data.motion.medians import median_image
 from components.data.subjects.find import finder_name
@@ -97,7 +98,7 @@ class Auto:
                 "Connect once, and repeat this with another --out."
             )
             warning = Finding("finder_unavailable", message, finder=finder_name(self.moving))
-            return replace(first, notes=[warning, *first.notes])
+            return replace(first, notes=[warning, *map(without_features_hint, first.notes)])
         # the answer for a static camera stands, unless the other is clear
         return first if first is not None and (second.doubt or not second.tracks) else second
 

@@ -18,9 +18,10 @@ from components.data.motion.blobs import Blob, group_blobs, mask_blobs
 from components.data.motion.camera import MAX_STATIC_SHIFT, camera_compensated_blobs, camera_motion
 from components.data.motion.crop_boxes import track_boxes
 from components.data.motion.crop_notes import (
-    FEATURES_HINT,
     LABELS_HINT,
+    MOVING_CAMERA_NOTE,
     UNSTEADY_NOTE,
+    WHOLE_MASKS_HINT,
     describe_disturbances,
 )
 from components.data.motion.foreground import (
@@ -58,8 +59,8 @@ MIN_BUSY_CHANGE = 0.1  # of the pixels; specks of bedding change far fewer
 MAX_LOCATED_LENGTH = 1.5  # of a crop's side; a larger blob in a picture is a change of scene
 STAYS_IN_PLACE = Finding(
     "static_crop",
-    "the subject stays within one crop, so the crop is static. Its masks lack the parts that rest; "
-    "for whole ones, add --subject X,Y or --finder features.",
+    "the subject stays within one crop, so the crop is static. Its masks lack the parts that rest. "
+    + WHOLE_MASKS_HINT,
     "info",
 )
 NOTHING_MOVES = Finding("nothing_moves", "nothing moves in it, so the whole image is used.", "info")
@@ -120,7 +121,7 @@ class Motion:
         # Aligning helps only if distant frames have something in common.
         is_static = not changes_much or camera_motion(samples) <= MAX_STATIC_SHIFT
         is_unsteady = changes_much and is_static  # as when frames have too little in common
-        notes = [] if is_static else [f"subjects are then harder to find. {FEATURES_HINT}"]
+        notes: list[str] = [] if is_static else [MOVING_CAMERA_NOTE]
         if is_static:
             found = _subtract(footage, background, threshold)
         else:

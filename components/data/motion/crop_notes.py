@@ -16,12 +16,27 @@ LABELS_HINT = (
     "--set autocrop=false, then `annotate` and `fit`."
 )
 FEATURES_HINT = "For such a recording, try --finder features."
+WHOLE_MASKS_HINT = "For whole ones, add --subject X,Y or --finder features."
+MOVING_CAMERA_NOTE = Finding(
+    "unreliable_motion",
+    "with a moving camera, motion alone often misses the subject. " + FEATURES_HINT,
+    "info",
+)
 UNSTEADY_NOTE = Finding(
     "unsteady_image",
     "much of the image changes, as when the camera moves or the subject is very close, so the "
     "whole image is used. " + FEATURES_HINT,
     "info",
 )
+
+
+def without_features_hint(note: str) -> str:
+    """Return a note without its advice to use a finder that needs a download."""
+    if not isinstance(note, Finding):
+        return note
+    template = note.template.removesuffix(f" {FEATURES_HINT}")
+    template = template.removesuffix(f" {WHOLE_MASKS_HINT}")
+    return Finding(note.code, template, note.severity, **note.values)
 
 
 def format_frames(frames: Iterable[int]) -> str:

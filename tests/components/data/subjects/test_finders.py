@@ -199,6 +199,15 @@ def test_dinov2_finds_the_subject_and_sam_draws_it():
     assert ious(found, masks).min() > 0.8
 
 
+@pytest.mark.parametrize(("gain", "code"), [(1, "static_crop"), (4, "unreliable_motion")])
+def test_a_finder_without_its_weights_is_not_advised(tmp_path, gain, code):
+    frames = [np.clip(gain * (f - f.mean()) + 128, 0, 255).astype(np.uint8) for f in shot()[0]]
+    finder = Auto(moving=Features(weights=str(tmp_path / "absent.safetensors")))
+    notes = find(frames, finder).notes
+    assert code in [getattr(note, "code", "") for note in notes]
+    assert not any("--finder features" in note for note in notes)
+
+
 def test_a_failed_download_is_not_repeated_for_each_recording():
     attempts = []
 
