@@ -30,6 +30,11 @@ BOX_HINT = (
     "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 )
 PREPARE_AGAIN_HINT = "Give --subject to `prepare video` with another --out."
+ONLY_ONE = Finding(
+    "only_one_subject",
+    "--subject all has found only one subject at a time; several that stay close may count as one. "
+    "To part them, give --finder tracked, and --subject LEFT,TOP,WIDTH,HEIGHT@FRAME for each.",
+)
 PROMPT_TOLERANCE = 0.1  # of a subject's length, by which a point may lie beside its mask
 MIN_PROMPT_SHARE = 0.1  # of the user's box, which the subject must fill
 MIN_SHARE_IN_BOX = 0.6  # of the subject's box, which must lie within the user's
@@ -55,6 +60,8 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     found = find_selected(finder, footage)
     tracks = [_complete(track, footage, name) for track in found.tracks]
     notes = [*describe_camera(footage.camera), *found.notes]
+    if footage.selection.takes_all and name != FILE_FINDER and _has_one_subject(found):
+        notes.append(ONLY_ONE)
     for number, prompts in footage.selection.prompts.items():
         own = [track for track in tracks if track.subject in (0, number)]
         doubts = filter(None, (_doubt_prompt(own, prompt) for prompt in prompts))
@@ -83,14 +90,24 @@ def select_tracks(found: Subjects, footage: Footage) -> Subjects:
     selection = footage.selection
     if not selection.numbers or selection.takes_all:
         return found
-    ordered = sorted(found.tracks, key=lambda track: track.start)
-    are_several = any(earlier.frames.stop > later.start for earlier, later in pairwise(ordered))
+    are_several = _overlap(found.tracks)
     places = count(1) if are_several else repeat(1)
     numbers = [track.subject or place for place, track in zip(places, found.tracks)]
     selection.check_numbers(numbers)
     tracks = [track for track, number in zip(found.tracks, numbers) if number in selection.numbers]
     absence = describe_absence(tracks, footage.num_frames, always=True) if are_several else []
     return replace(found, tracks=tracks, notes=[*found.notes, *absence])
+
+
+def _overlap(tracks: Sequence[SubjectTrack]) -> bool:
+    ordered = sorted(tracks, key=lambda track: track.start)
+    return any(earlier.frames.stop > later.start for earlier, later in pairwise(ordered))
+
+
+def _has_one_subject(found: Subjects) -> bool:
+    numbers = {track.subject for track in found.tracks}
+    numbers |= {candidate.number for candidate in found.candidates}
+    return bool(found.tracks) and len(numbers) == 1 and not _overlap(found.tracks)
 
 
 def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.regions import Region
-from components.data.subjects.find import find_subjects
+from components.data.subjects.find import ONLY_ONE, find_subjects
 from components.data.subjects.footage import Footage
 from components.data.subjects.selection import Selection
 from registry.protocols import SubjectFinder
@@ -36,7 +36,8 @@ def find_in_region(
         found, num_frames = find_subjects(finder, footage), footage.num_frames
     if not found.tracks and not found.fills_image:
         return Subjects(notes=["no moving subject was found, so it has no clip."]), num_frames
-    notes, size = list(found.notes), np.array(region.mask.shape[::-1])
+    notes = [note for note in found.notes if note is not ONLY_ONE]  # the user has not asked for all
+    size = np.array(region.mask.shape[::-1])
     squares = np.tile([*(size - size.max()) / 2, size.max(), size.max()], (num_frames, 1))
     tracks = found.tracks or [SubjectTrack(start=0, boxes=squares, crops=squares)]
     kept, counts = [], np.zeros(num_frames, int)

@@ -161,6 +161,14 @@ def test_numbers_choose_among_the_clips_of_motion_if_the_networks_find_none(stan
     np.testing.assert_array_equal(chosen.crops, second.crops)
 
 
+@pytest.mark.parametrize(("distance", "is_one"), [(15, True), (110, False)])
+def test_all_says_if_it_has_found_only_one(distance, is_one):
+    bodies = (RED, 10, lambda t: 20 + 6 * t), (BLUE, 10, lambda t: 20 + distance + 6 * t)
+    frames = scene(*bodies, length=16, pan=0)
+    assert ("only_one_subject" in codes(find(frames, "all", Motion()))) == is_one
+    assert "only_one_subject" not in codes(find(frames, None, Motion()))
+
+
 def test_a_sheet_shows_the_subjects_of_its_own_recording(stand_ins, tmp_path):
     clip = write_frames(tmp_path / "walk", scene(DOG, OWNER))
     write_frames(clip / "alone", scene(DOG))
