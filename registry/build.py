@@ -12,7 +12,7 @@ from typing import Any, Literal, Union, get_args, get_origin
 
 from registry._compat.configs import component_name, translate_component
 from registry._compat.signatures import accepts_old_names
-from registry.errors import ConfigError, InterfaceError, did_you_mean, format_error
+from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
 from registry.roles import ROLES, Role
 from registry.typecheck import check_arguments, convert_sizes, get_constructor_hints, is_shipped
 
@@ -53,7 +53,7 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         }
         try:
             return _construct(cls, kwargs)
-        except KeyboardInterrupt:
+        except (KeyboardInterrupt, OptionError):
             raise
         except BaseException as error:  # a plugin's constructor may even call exit()
             message = format_error(error)

@@ -18,6 +18,10 @@ class InterfaceError(ConfigError):
     path = ""
 
 
+class OptionError(ConfigError):
+    """A value that the user has typed is wrong. The text names it, so it needs no config path."""
+
+
 class RunError(RuntimeError):
     """A run with a valid config failed: memory ran out, a GPU failed, a process died or hangs."""
 

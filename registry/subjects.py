@@ -51,9 +51,14 @@ class Prompt:
             values = [float(value) for value in place.strip("()[]").split(",")]
         except ValueError:
             values = []
-        is_valid = len(values) == 2 or (len(values) == 4 and min(values[2:]) > 0)
-        if not is_valid or not all(map(math.isfinite, values)) or (at and not frame.isdecimal()):
+        is_valid = len(values) in (2, 4) and all(map(math.isfinite, values))
+        if not is_valid or (at and not frame.isdecimal()):
             raise ValueError(f"the subject {text!r} is no point and no box. Give {PROMPT_FORMS}.")
+        for side, length in zip(("width", "height"), values[2:]):
+            if length <= 0:
+                raise ValueError(
+                    f"the box {text!r} has a {side} of {length:g}. Give {PROMPT_FORMS}."
+                )
         if max(values) <= 1 and any(value % 1 for value in values):
             raise ValueError(
                 f"the subject {text!r} is in fractions of the frame, but pixels are meant. "

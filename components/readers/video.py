@@ -42,6 +42,7 @@ from components.data.subjects.find import (
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
 from components.data.subjects.selection import divide_selection
+from registry.errors import OptionError
 from registry.findings import with_origin
 from registry.io.folders import LeftOut
 from registry.pickles import fills_old_pickles
@@ -154,7 +155,10 @@ class Video:
         if not isinstance(subject, str | None):  # an option reads 10,20 as numbers
             subject = ",".join(map(str, np.atleast_1d(subject)))
         sources = [_source_path(clip) for clip in self.recordings]
-        self._selections = dict(zip(sources, divide_selection(subject, sources)))
+        try:
+            self._selections = dict(zip(sources, divide_selection(subject, sources)))
+        except ValueError as error:
+            raise OptionError(str(error)) from error
         self._check_finder_options(subject is not None)
         self.notes += left_out.describe()
         make_names_unique(self.recordings)

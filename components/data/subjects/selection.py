@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
 
-from registry.subjects import Prompt
+from registry.subjects import PROMPT_FORMS, Prompt
 
 SEPARATOR = ";"  # between the values of a repeated option
 ALL = "all"
@@ -60,6 +60,11 @@ def parse_selection(text: str | int | None) -> Selection:
     """
     words = [] if text is None else [word.strip() for word in str(text).split(SEPARATOR)]
     choices = [word.lower() for word in words if word.isdecimal() or word.lower() == ALL]
+    if names := [word for word in words if "," not in word and word.lower() not in choices]:
+        raise ValueError(
+            f"the subject {names[0]!r} is no number, no point and no box. Give its number, "
+            f"{ALL}, or {PROMPT_FORMS}."
+        )
     if choices and len(choices) < len(words):
         raise ValueError("give the subjects either by their numbers or by their places, not both.")
     if choices:

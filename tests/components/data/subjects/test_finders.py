@@ -163,7 +163,8 @@ def test_without_the_weights_motion_serves_with_a_warning(tmp_path):
     ("subject", "message"),
     [
         ("80", "no point and no box"),
-        ("1,2,0,4", "no point and no box"),
+        ("1,2,0,4", "a width of 0"),
+        ("1,2,3,-4", "a height of -4"),
         ("nan,2", "no point and no box"),
         ("80,48@-1", "no point and no box"),
         ("160,48", "outside the frame of 160 x 96"),

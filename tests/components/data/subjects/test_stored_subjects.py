@@ -210,6 +210,7 @@ def test_animate_follows_a_finder_and_asks_it_about_the_picture(clip, finder):
         (["--finder", "centernet"], "centernet"),
         (["--subject", "80,48", "--set", "autocrop=false"], "no subject is looked for"),
         (["--subject", "800,48"], "outside the frame"),
+        (["--subject", "other.mp4:2"], "error: --subject: no recordings"),
     ],
 )
 def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, capsys):
