@@ -215,7 +215,7 @@ def _prepare_dataset(
     from components.data.subjects.selection import SEPARATOR, parse_selection
     from registry.build import build
     from registry.config.options import format_option, parse_options
-    from registry.findings import as_finding
+    from registry.findings import Finding, as_finding, show
     from registry.runtime import shell
     from registry.runtime.workers import count_granted_cores
     from registry.subjects import PROMPT_FORMS
@@ -247,8 +247,12 @@ def _prepare_dataset(
     if name == "video" and isinstance(file := regions or reader_options.get("regions"), str):
         # The set records the content, so that it notices another one under the same name.
         reader_options["regions"] = read_regions(file).to_dict()
-    if name == "video" and (chosen := finder or reader_options.get("finder")):
+    set_finder = reader_options.get("finder")
+    if name == "video" and (chosen := finder or set_finder):
         reader_options["finder"] = finder_config(chosen)
+        if set_finder and finder_config(set_finder) != reader_options["finder"]:
+            message = "--set finder=... is ignored, since --finder {finder} is given too."
+            show(Finding("ignored_option", message, option="--set finder", finder=finder))
     if masks is not None:
         if "finder" in reader_options:
             raise UsageError("--masks and --finder both give the masks. Leave out one.")

@@ -220,6 +220,12 @@ def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, ca
     assert not (out / "frames.sqlite").exists()
 
 
+@pytest.mark.parametrize(("other", "is_ignored"), [("features", True), ("detectors/motion", False)])
+def test_a_finder_that_is_overridden_gets_a_warning(clip, other, is_ignored, capsys):
+    prepare(clip, "--finder", "motion", "--set", f"finder={other}")
+    assert ("warning: --set finder=... is ignored" in capsys.readouterr().err) == is_ignored
+
+
 def test_the_classifier_of_masks_outvotes_wrong_labels():
     generator = torch.Generator().manual_seed(0)
     truth = torch.rand(2000, generator=generator) < 0.3
