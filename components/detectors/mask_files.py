@@ -12,17 +12,22 @@ import numpy as np
 from PIL import Image
 
 from components.data.media.frame_iterators import list_images
+from components.data.motion.crop_notes import format_frames
 from components.data.subjects.footage import Footage
 from components.data.subjects.tracks import describe_brief, describe_missing, link_masks
 from registry.findings import Finding
 from registry.roles import DETECTORS
-from registry.subjects import Mask, Subjects
+from registry.subjects import GIVEN_MASKS, Mask, Subjects
 from registry.type_aliases import Array
 
 MAX_SUBJECTS = 32  # a mask with more values is one subject with soft edges
 MAX_ASPECT_ERROR = 0.03
 WHITE = 255
 VOID = 255  # in a palette, as in DAVIS and PASCAL VOC: pixels that nobody has labelled
+MISSING_FILES = (
+    "'{folder}' has no mask file for {places}. Such frames are left out, except for a short gap "
+    "within a clip."
+)
 
 
 @DETECTORS.register_module("detectors/mask_files")
@@ -66,12 +71,16 @@ class MaskFiles:
                 f"the masks in '{folder}' show no subject in enough consecutive frames. Give one "
                 "for each frame, with the subject in white on black."
             )
-        notes = describe_missing(tracks, footage)
+        missing = set(range(footage.num_frames)).difference(files)
+        notes = describe_missing(tracks, footage, skipped=missing)
+        if missing:
+            places = format_frames(sorted(missing))
+            notes.append(Finding("missing_masks", MISSING_FILES, folder=folder, places=places))
         notes += describe_brief(range(1, len(masks) + 1), tracks)
         if min(files) == 1:
             message = "'{file}' is taken for the second frame, since frames count from 0."
             notes.append(Finding("masks_from_one", message, file=files[1]))
-        return Subjects(tracks=tracks, notes=notes, supervision="given masks")
+        return Subjects(tracks=tracks, notes=notes, supervision=GIVEN_MASKS)
 
     def check_recordings(self, recordings: Sequence[Path], regions: object) -> None:
         """Raise ValueError if recordings would share their masks, or are divided into regions."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import count, pairwise, repeat
 from typing import Any
@@ -190,9 +190,15 @@ def describe_camera(camera: Camera) -> list[str]:
     return notes
 
 
-def describe_absence(tracks: Sequence[SubjectTrack], num_frames: int, always: bool) -> list[str]:
-    """Return a note on the frames that no track covers; on few of them only if `always`."""
+def describe_absence(
+    tracks: Sequence[SubjectTrack], num_frames: int, always: bool, skipped: Collection[int] = ()
+) -> list[str]:
+    """Return a note on the frames that no track covers; on few of them only if `always`.
+
+    It leaves out the `skipped` frames, in which no subject was looked for.
+    """
     is_left_out = np.ones(num_frames, bool)
+    is_left_out[list(skipped)] = False
     for track in tracks:
         is_left_out[track.start : track.frames.stop] = False
     share = is_left_out.mean()

@@ -75,10 +75,12 @@ def link_masks(
     ]
 
 
-def describe_missing(tracks: Sequence[SubjectTrack], footage: Footage) -> list[str]:
-    """Return findings on the frames that lack a subject."""
-    findings: list[str] = describe_absence(tracks, footage.num_frames, always=True)
-    covered = {t for track in tracks for t in track.frames}
+def describe_missing(
+    tracks: Sequence[SubjectTrack], footage: Footage, skipped: Collection[int] = ()
+) -> list[str]:
+    """Return findings on the frames that lack a subject, apart from the `skipped` ones."""
+    findings = describe_absence(tracks, footage.num_frames, always=True, skipped=skipped)
+    covered = {t for track in tracks for t in track.frames}.difference(skipped)
     for number in sorted({track.subject for track in tracks}):
         own = {t for track in tracks if track.subject == number for t in track.frames}
         if absent := sorted(covered - own):
@@ -86,6 +88,7 @@ def describe_missing(tracks: Sequence[SubjectTrack], footage: Footage) -> list[s
             places = format_frames(absent)
             findings.append(Finding("out_of_view", message, "info", number=number, places=places))
     hidden = {each.start + t for each in tracks for t in np.flatnonzero(np.isnan(each.boxes[:, 0]))}
+    hidden.difference_update(skipped)
     if hidden:
         message = "a subject is briefly lost in {places}; these stay in its clip without a mask."
         places = format_frames(sorted(hidden))

@@ -402,6 +402,16 @@ def test_masks_of_ones_own_are_read(tmp_path, form):
     assert worst_iou(track, frames, RED) > 0.92
 
 
+def test_missing_mask_files_are_told_from_an_absent_subject(tmp_path):
+    frames = scene((RED, 24, lambda t: 70 if t else None), length=12)
+    finder = write_masks(tmp_path, frames[:9])
+    (tmp_path / "mask_4.png").unlink()
+    notes = {note.code: note.values for note in find(frames, None, finder).notes}
+    assert notes["missing_masks"]["places"] == "frames 4, 9-11"
+    assert notes["absent_subject"]["frames"] == "frame 0"
+    assert "subject_hidden" not in notes
+
+
 def test_colours_on_a_transparent_background_are_subjects(tmp_path):
     frames = scene(DOG, OWNER)
     for t, frame in enumerate(frames):
