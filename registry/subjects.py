@@ -21,6 +21,7 @@ from registry.type_aliases import Array
 Box = tuple[float, float, float, float]
 
 PROMPT_FORMS = "X,Y or LEFT,TOP,WIDTH,HEIGHT in pixels, with @FRAME for another frame than 0"
+GIVEN_MASKS = "given masks"  # the supervision of the user's own files
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,6 +206,8 @@ class Camera:
 
 def describe_supervision(sources: Sequence[str]) -> list[Finding]:
     """Return a finding if crops and masks depend on labels; see ``Subjects.supervision``."""
-    message = "crops and masks depend on labels, through {sources}; the finder auto uses none."
+    message = "crops and masks depend on labels, through {sources}."
+    if GIVEN_MASKS not in sources:
+        message += " To do without labels, prepare the set with --finder auto."
     names = ", ".join(sources)
     return [Finding("supervised_masks", message, "info", sources=names)] if sources else []

@@ -338,7 +338,7 @@ def test_without_weights_the_finder_without_labels_serves(stand_ins, monkeypatch
 def test_subjects_become_individuals_and_their_labels_are_declared(stand_ins, tmp_path, capsys):
     clip = write_frames(tmp_path / "clip", scene(DOG, OWNER, length=12))
     root = prepare(clip, "--subject", "1", "--subject", "2")
-    assert "depend on labels, through DETR and SAM 2" in capsys.readouterr().out
+    assert "through DETR and SAM 2. To do without labels" in capsys.readouterr().out
     encoder = dict(type="encoders/light_unet", num_landmarks=3, width=4, levels=1)
     bottleneck = dict(type="bottlenecks/gaussian")
     config = dict(
@@ -440,6 +440,7 @@ def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys, is_renamed)
     clip, masks = write_frames(tmp_path / "clip", frames), tmp_path / "masks"
     write_masks(masks, frames)
     root = prepare(clip, "--masks", str(masks))
+    assert "depend on labels, through given masks.\n" in capsys.readouterr().out
     assert FrameStore(root).describe_finder() == {"finder": {"type": "detectors/tracked"}}
     if is_renamed:
         for file in list(masks.iterdir()):
