@@ -11,6 +11,7 @@ import numpy as np
 
 from components.data.media.frame_iterators import list_images
 from components.data.media.resize import fit_image
+from components.data.motion.windows import box_centers, window_around
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
@@ -23,6 +24,7 @@ NUM_COLUMNS, NUM_ROWS = 8, 4
 TILE_SIZE = 128  # pixels
 MAX_SHEETS = 20
 MAX_LABEL_LENGTH = 16  # characters that fit on a tile
+CANDIDATE_SCALE = 1.35  # side of a tile in lengths of its subject, so that the label hides no head
 OUTLINE_COLOUR = (255, 230, 0)
 
 
@@ -75,7 +77,9 @@ def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
         box = np.maximum(np.rint(each["box"]), 1).astype(int).tolist()
         frame = recording.read(each["frame"]).copy()
         cv2.rectangle(frame, box, OUTLINE_COLOUR, max(box[2:]) // TILE_SIZE + 1)
-        tile, _ = fit_image(frame, TILE_SIZE, "pad", tuple(box))
+        side = CANDIDATE_SCALE * max(box[2:])
+        window = window_around(box_centers(box).tolist(), (side, side))
+        tile, _ = fit_image(frame, TILE_SIZE, crop=window)
         taken = " (this)" if each["number"] == finding.get("subject") else ""
         write_names(tile, [(f"{each['number']} {each['label']}{taken}", [3, 11])])
         tiles.append(tile)

@@ -176,7 +176,9 @@ def test_a_sheet_shows_the_subjects_of_its_own_recording(stand_ins, tmp_path):
     sheet = np.asarray(Image.open(prepare(clip) / "sheets/walk.png").convert("RGB"))
     tiles = np.split(sheet[-TILE_SIZE:, : 2 * TILE_SIZE], 2, axis=1)
     for tile, colour in zip(tiles, (RED, BLUE)):
-        assert pixels_of(tile, colour).mean() > 0.5
+        rows = np.nonzero(pixels_of(tile, colour))[0]
+        assert len(rows) > TILE_SIZE**2 / 3
+        assert np.percentile(rows, 1) > 16  # below the label
 
 
 def test_each_recording_gets_its_own_subject(tmp_path):
