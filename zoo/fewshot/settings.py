@@ -39,6 +39,7 @@ from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 BOTTLENECKS_KEY = "compares_bottlenecks"
+RELEASE_KEY = "release"  # the one that began the folder; None if that was before 0.9.0
 # Files in the folder of the trials which show that a part's training is beyond change.
 FINISHED = {
     PIXELS: (f"*/{PSEUDO_LABELS_FILE}",),
@@ -101,6 +102,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     settings[PRECISION_KEY] = requested_precision()
     settings[BOTTLENECKS_KEY] = compares_bottlenecks(out)
     stored = _read(out) or None
+    settings[RELEASE_KEY] = _read(out).get(RELEASE_KEY) if has_begun(out) else provenance.RELEASE
     finished = _finished_parts(out)
     if stored is not None and has_begun(out):
         if stored["init"] != has_init:
@@ -210,9 +212,10 @@ def _find_difference(
         return f"model.{FEATURES}.backbone"
     if DETECTOR in finished and stored["detector"] != settings["detector"]:
         return f"model.{DETECTOR}"
+    is_current = stored[RELEASE_KEY] == provenance.RELEASE
     for part in sorted(finished & stored["configs"].keys() & settings["configs"].keys()):
         old, new = stored["configs"][part], settings["configs"][part]
-        if key := config_difference(old, new, whole_run=True):
+        if key := config_difference(old, new, whole_run=True, is_current=is_current):
             return key if part == PIXELS else f"{key} in the config of model.{part}"
     if PIXELS in finished:
         old = stored["variables"]

@@ -24,6 +24,7 @@ from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError, RunError
 from registry.io import provenance
 from registry.io.folders import claim_folder
+from registry.io.run_record import is_current_run
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
@@ -202,7 +203,10 @@ def _check_resumable(run: SweepRun) -> None:
     if not plan_file.is_file():
         return
     previous = json.loads(plan_file.read_text("utf-8"))
-    changed = config_difference(previous["config"], run.load_config(), whole_run=True)
+    work_dir = run.folder / MAIN_STAGE
+    cfg = run.load_config()
+    is_current = is_current_run(work_dir)
+    changed = config_difference(previous["config"], cfg, whole_run=True, is_current=is_current)
     if previous["seconds"] != run.seconds:
         changed = "--minutes"
     if "paces" not in previous:  # the format of earlier releases
@@ -212,9 +216,9 @@ def _check_resumable(run: SweepRun) -> None:
             f"{run.folder} was trained with a different {changed}. Move that folder away, or give "
             "another --out."
         )
-    if provenance.read_record(work_dir := run.folder / MAIN_STAGE).get("inputs"):
+    if provenance.read_record(work_dir).get("inputs"):
         try:
-            datasets = LazyDatasets(parse_section(run.load_config(), "data"))
+            datasets = LazyDatasets(parse_section(cfg, "data"))
             inputs = digest_training_data(datasets, work_dir)
         except (ConfigError, OSError):  # a finished run is of use without its data
             inputs = {}
