@@ -19,6 +19,7 @@ from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, 
 from components.data.store.reader import is_prepared
 from components.data.subjects.selection import parse_selection
 from components.visualization.images import write_png
+from registry.findings import Finding
 from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
 from registry.pickles import opens_old_pickles
@@ -477,10 +478,11 @@ def _write_results(
         is_anchored=prediction.is_proofread,
     )
     if tracks.times is None and (recording.reader or FORMATS_WITH_TIMES.intersection(formats)):
-        write_line(
-            f"{recording.path} states no frame rate, so its results have no times. Add --fps with "
-            "its frames per second."
+        message = (
+            "{name} states no frame rate, so its results have no times. Add --fps with its frames "
+            "per second."
         )
+        write_line(Finding("no_frame_rate", message, "info", name=recording.path))
     overlays = (
         write_overlays(recording, tracks, folder, name) if video or recording.is_images else ()
     )

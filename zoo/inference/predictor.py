@@ -19,6 +19,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.motion.cuts import CutDetector
 from registry.build import build
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
@@ -50,7 +51,7 @@ from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.part import to_part
 from zoo.recordings.prepared import PreparedRecording
-from zoo.recordings.recording import Recording
+from zoo.recordings.recording import Recording, report_ignored
 from zoo.results.tracks import Tracks
 
 DEFAULT_TRACKER = "trackers/appearance"
@@ -254,9 +255,8 @@ class Predictor:
         """
         is_video = self.fps is not None or recording.is_from_video()
         if (self.flow_interval or 1) > 1 and not is_video and not recording.is_single_image:
-            write_line(
-                f"{recording.path}: the flow follows images only as a recording, with --fps."
-            )
+            reason = "the flow follows images only as a recording, with --fps."
+            report_ignored(recording.path, "--flow-interval", reason)
         plan = choose_precision(
             self.model,
             self._device,
@@ -381,13 +381,13 @@ class Predictor:
         distance, doubtful = None, tracks.doubtful
         tracks = replace(tracks, doubtful=(*doubtful, *recording.cuts()))
         if self.smooth > 1 and recording.may_be_photographs and self.fps is None:
-            write_line(f"{recording.path}: images are smoothed only as a recording, with --fps.")
+            reason = "images are smoothed only as a recording, with --fps."
+            report_ignored(recording.path, "--smooth", reason)
         elif self.smooth > 1:
             tracks, distance = tracks.smoothed(self.smooth)
         if self.fill_gaps and not is_video:
-            write_line(
-                f"{recording.path}: gaps of images are filled only as a recording, with --fps."
-            )
+            reason = "gaps of images are filled only as a recording, with --fps."
+            report_ignored(recording.path, "--fill-gaps", reason)
         elif self.fill_gaps:
             tracks = tracks.fill_gaps(self.fill_gaps)
         return replace(tracks, doubtful=doubtful), distance
@@ -456,12 +456,13 @@ def _count_frames(recording: Recording) -> int | None:
 
 
 def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
-    if len(cuts) == 1:
-        write_line(f"{recording.path}: a cut before frame {cuts[0]} ends every track.")
-    elif cuts:
-        write_line(
-            f"{recording.path}: {len(cuts)} cuts end every track, the first before frame {cuts[0]}."
-        )
+    if not cuts:
+        return
+    message = "{name}: a cut before frame {cuts[0]} ends every track."
+    if len(cuts) > 1:
+        message = "{name}: {count} cuts end every track, the first before frame {cuts[0]}."
+    values: dict[str, Any] = {"name": recording.path, "count": len(cuts), "cuts": list(cuts)}
+    write_line(Finding("tracks_cut", message, "info", **values))
 
 
 def _sizes(recording: Recording, length: int) -> Array | None:

@@ -10,6 +10,7 @@ import numpy as np
 
 from components.data.formats.regions import Region
 from components.data.motion.cuts import CutDetector
+from registry.findings import Finding
 from registry.image_size import as_pair
 from registry.runtime.progress import write_line
 from zoo.inference.chain.cuts import watch_cuts
@@ -50,20 +51,23 @@ class Search:
         name, tracking = self.name, self.tracking
         noun = noun_of(self.chain.pose.model)
         if not len(estimates.scores):
-            write_line(f"{name}: no {noun.one} was found. If it shows one, it needs labels.")
+            message = "{name}: no {noun} was found. If it shows one, it needs labels."
+            write_line(Finding("nothing_found", message, "info", name=name, noun=noun.one))
         is_whole = is_video and not recording.is_prepared and self.chain.region is None
         if is_whole and (turn := find_turn(self.chain, estimates, recording.sample)):
-            write_line(
-                f"{name} seems to lie on its side: its people are upright only after a quarter "
-                f"turn {turn}. Unless they lie or bend over, turn the video and predict it again."
+            message = (
+                "{name} seems to lie on its side: its people are upright only after a quarter "
+                "turn {turn}. Unless they lie or bend over, turn the video and predict it again."
             )
+            write_line(Finding("sideways_video", message, "info", name=name, turn=turn))
         if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
             self.tracking = replace(tracking, tracker=None)
             if len(estimates.counts) > 1 and estimates.counts.max() > 1:
-                write_line(
-                    f"{name}: the {noun.many} are not tracked, since the images seem "
+                message = (
+                    "{name}: the {noun} are not tracked, since the images seem "
                     "unrelated. If they are the frames of one recording, add --fps."
                 )
+                write_line(Finding("not_tracked", message, "info", name=name, noun=noun.many))
 
     def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:
         """Return whether images have one size, and their animals move little between two."""

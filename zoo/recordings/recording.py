@@ -27,6 +27,7 @@ from components.data.media.transparency import Colour, read_on
 from components.data.media.video import VideoReader
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
+from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
@@ -167,12 +168,14 @@ class Recording(ABC):
         if (times := self.timestamps()) is not None:
             times = times[:num_frames]
             if fps is not None:
-                write_line(f"{self.path}: --fps is ignored, since it has its own timestamps.")
+                reason = "--fps is ignored, since it has its own timestamps."
+                report_ignored(self.path, "--fps", reason)
             return _frame_rate(times, self.stated_fps()), times
         if fps is None:
             return None, None
         if (indices := self.frame_indices(num_frames)) is None:
-            write_line(f"{self.path}: --fps is ignored, since the folder's frames are gone.")
+            reason = "--fps is ignored, since the folder's frames are gone."
+            report_ignored(self.path, "--fps", reason)
             return None, None
         return fps, indices[:num_frames] / fps
 
@@ -312,7 +315,9 @@ class ImageRecording(Recording):
         if not (read := [t for t in limit(self.part, len(self.images)) if t not in errors]):
             raise errors[indices[0]]
         for problem in errors.values():
-            write_line(f"left out: {problem}")
+            write_line(
+                Finding("unreadable_image", "left out: {problem}", "info", problem=str(problem))
+            )
         kept = [t for t in range(read[-1] + 1) if t not in errors]
         self.images = [self.images[t] for t in kept]
         self._sizes, self._indices = self._sizes[kept], self._indices[kept]
@@ -369,6 +374,11 @@ def video_size(reader: VideoReader) -> tuple[int, int]:
     """Return the width and height of a video's first frame."""
     height, width = next(iter(reader)).shape[:2]
     return width, height
+
+
+def report_ignored(path: Path, option: str, reason: str) -> None:
+    """Say that an option has no effect on a recording; ``reason`` is the rest of the line."""
+    write_line(Finding("ignored_option", "{name}: " + reason, "info", name=path, option=option))
 
 
 def _frame_rate(times: Array, declared_fps: float | None) -> float | None:

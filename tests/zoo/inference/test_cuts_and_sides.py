@@ -6,6 +6,7 @@ import pytest
 
 import zoo
 from components.data.media.video_writer import write_video
+from registry.findings import collect_findings
 from registry.instances import Identities, Instances
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predictor
@@ -46,9 +47,18 @@ def test_a_pan_or_a_change_of_exposure_is_no_cut():
 
 @pytest.mark.parametrize("interval", [1, 8])
 def test_each_shot_has_its_own_tracks(model, interval, capsys):
-    xy = zoo.predict(model, film(5, 11, 2), fps=25, flow_interval=interval).xy
+    with collect_findings() as findings:
+        xy = zoo.predict(model, film(5, 11, 2), fps=25, flow_interval=interval).xy
+    values = {finding.code: finding.to_dict()["values"] for finding in findings}
+    assert values["tracks_cut"]["cuts"] == [5, 16]
     assert np.array_equal(np.isfinite(xy[:, :, 0, 0]), np.eye(3).repeat((5, 11, 2), axis=0))
     assert "2 cuts end every track, the first before frame 5" in capsys.readouterr().err
+
+
+def test_an_empty_recording_is_a_finding(model):
+    with collect_findings() as findings:
+        zoo.predict(model, [np.zeros((96, 128, 3), np.uint8)] * 2, fps=25)
+    assert "nothing_found" in [finding.code for finding in findings]
 
 
 def test_with_a_given_number_a_cut_is_a_doubtful_moment(model):

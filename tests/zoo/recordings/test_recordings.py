@@ -17,6 +17,7 @@ import zoo
 from components.data.media.display_matrix import Orientation
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
+from registry.findings import collect_findings
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference.chain.pose import PoseEstimator
@@ -110,7 +111,11 @@ def test_times_of_a_constant_rate(package, fps, tmp_path):
 @pytest.mark.parametrize("crop", [False, True])
 def test_times_of_a_variable_rate_take_precedence_over_fps(model, crop, tmp_path, capsys):
     video = encode(tmp_path / "clip.mp4", 20, *VARIABLE_RATE)
-    tracks = predict(model, video, crop=crop, fps=99)
+    with collect_findings() as findings:
+        tracks = predict(model, video, crop=crop, fps=99)
+    assert [each.values["option"] for each in findings if each.code == "ignored_option"] == [
+        "--fps"
+    ]
     np.testing.assert_allclose(tracks.times, TICKS / 20, atol=1e-6)
     assert tracks.sizes.tolist() == [[160, 96]] * NUM_FRAMES
     assert "--fps is ignored" in capsys.readouterr().err
