@@ -21,6 +21,7 @@ from registry.type_aliases import Array
 Box = tuple[float, float, float, float]
 
 PROMPT_FORMS = "X,Y or LEFT,TOP,WIDTH,HEIGHT in pixels, with @FRAME for another frame than 0"
+GIVEN_MASKS = "given masks"  # the supervision of the user's own files
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,9 +52,14 @@ class Prompt:
             values = [float(value) for value in place.strip("()[]").split(",")]
         except ValueError:
             values = []
-        is_valid = len(values) == 2 or (len(values) == 4 and min(values[2:]) > 0)
-        if not is_valid or not all(map(math.isfinite, values)) or (at and not frame.isdecimal()):
+        is_valid = len(values) in (2, 4) and all(map(math.isfinite, values))
+        if not is_valid or (at and not frame.isdecimal()):
             raise ValueError(f"the subject {text!r} is no point and no box. Give {PROMPT_FORMS}.")
+        for side, length in zip(("width", "height"), values[2:]):
+            if length <= 0:
+                raise ValueError(
+                    f"the box {text!r} has a {side} of {length:g}. Give {PROMPT_FORMS}."
+                )
         if max(values) <= 1 and any(value % 1 for value in values):
             raise ValueError(
                 f"the subject {text!r} is in fractions of the frame, but pixels are meant. "
@@ -200,6 +206,8 @@ class Camera:
 
 def describe_supervision(sources: Sequence[str]) -> list[Finding]:
     """Return a finding if crops and masks depend on labels; see ``Subjects.supervision``."""
-    message = "crops and masks depend on labels, through {sources}; the finder auto uses none."
+    message = "crops and masks depend on labels, through {sources}."
+    if GIVEN_MASKS not in sources:
+        message += " To do without labels, prepare the set with --finder auto."
     names = ", ".join(sources)
     return [Finding("supervised_masks", message, "info", sources=names)] if sources else []

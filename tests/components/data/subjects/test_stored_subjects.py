@@ -210,6 +210,7 @@ def test_animate_follows_a_finder_and_asks_it_about_the_picture(clip, finder):
         (["--finder", "centernet"], "centernet"),
         (["--subject", "80,48", "--set", "autocrop=false"], "no subject is looked for"),
         (["--subject", "800,48"], "outside the frame"),
+        (["--subject", "other.mp4:2"], "error: --subject: no recordings"),
     ],
 )
 def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, capsys):
@@ -217,6 +218,12 @@ def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, ca
     assert main(["prepare", "video", str(clip), "--out", str(out), "--workers", "0", *options]) == 2
     assert message in capsys.readouterr().err
     assert not (out / "frames.sqlite").exists()
+
+
+@pytest.mark.parametrize(("other", "is_ignored"), [("features", True), ("detectors/motion", False)])
+def test_a_finder_that_is_overridden_gets_a_warning(clip, other, is_ignored, capsys):
+    prepare(clip, "--finder", "motion", "--set", f"finder={other}")
+    assert ("warning: --set finder=... is ignored" in capsys.readouterr().err) == is_ignored
 
 
 def test_the_classifier_of_masks_outvotes_wrong_labels():

@@ -26,6 +26,7 @@ from components.detectors.sam2 import SAM2_TINY
 from components.detectors.tracked import DETR, Tracked
 from components.layers.pretrained.object_detector import Detection
 from registry.io.downloads import MissingWeightsError
+from registry.subjects import Mask
 from tests.support.pretrained import hub_file_or_skip
 from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
 from tests.support.tiny.recordings import floor
@@ -128,6 +129,7 @@ def test_the_chosen_subjects_are_taken(stand_ins, subject, colours):
     [
         ("3", "no subject 3; found: 1, 2"),
         ("0", "numbered from 1"),
+        ("dog", "Give its number, all, or X,Y"),
         ("0.5,0.4", "fractions"),
         ("2;70,60", "not both"),
         ("70,60;70,60@99", "last frame is 7"),
@@ -160,13 +162,23 @@ def test_numbers_choose_among_the_clips_of_motion_if_the_networks_find_none(stan
     np.testing.assert_array_equal(chosen.crops, second.crops)
 
 
+@pytest.mark.parametrize(("distance", "is_one"), [(15, True), (110, False)])
+def test_all_says_if_it_has_found_only_one(distance, is_one):
+    bodies = (RED, 10, lambda t: 20 + 6 * t), (BLUE, 10, lambda t: 20 + distance + 6 * t)
+    frames = scene(*bodies, length=16, pan=0)
+    assert ("only_one_subject" in codes(find(frames, "all", Motion()))) == is_one
+    assert "only_one_subject" not in codes(find(frames, None, Motion()))
+
+
 def test_a_sheet_shows_the_subjects_of_its_own_recording(stand_ins, tmp_path):
     clip = write_frames(tmp_path / "walk", scene(DOG, OWNER))
     write_frames(clip / "alone", scene(DOG))
     sheet = np.asarray(Image.open(prepare(clip) / "sheets/walk.png").convert("RGB"))
     tiles = np.split(sheet[-TILE_SIZE:, : 2 * TILE_SIZE], 2, axis=1)
     for tile, colour in zip(tiles, (RED, BLUE)):
-        assert pixels_of(tile, colour).mean() > 0.5
+        rows = np.nonzero(pixels_of(tile, colour))[0]
+        assert len(rows) > TILE_SIZE**2 / 3
+        assert np.percentile(rows, 1) > 16  # below the label
 
 
 def test_each_recording_gets_its_own_subject(tmp_path):
@@ -192,7 +204,17 @@ def test_a_track_does_not_pass_to_a_twin(stand_ins):
     assert box_centers(track.boxes)[:, 0].min() > 160
     found = find(frames)
     assert [set(each.boxes[:, 0] > 100) for each in found.tracks] == [{True}, {False}]
-    assert "subject_may_differ" in codes(found)
+    [note] = [each for each in found.notes if each.code == "subject_may_differ"]
+    assert "give a box around it" in note
+
+
+@pytest.mark.parametrize(("radius", "is_group"), [(18, True), (8, False)])
+def test_a_mask_of_several_unknown_subjects_is_doubted(stand_ins, monkeypatch, radius, is_group):
+    green = 20, 220, 30
+    frames = scene((green, 24, lambda t: 100), (green, radius, lambda t: 150))
+    group = Mask(np.ones((2, 2)), (60, 30, 112, 60))
+    monkeypatch.setattr(Features, "suggest", lambda self, frames, prompt: [group] * len(frames))
+    assert ("mask_in_pieces" in codes(find(frames))) == is_group
 
 
 @pytest.mark.parametrize("finder", [Tracked, Features])
@@ -200,6 +222,19 @@ def test_frames_in_which_the_subject_is_hidden_are_listed(stand_ins, finder):
     frames = scene((RED, 24, lambda t: None if t in (5, 6, 7) else 100), length=13)
     [note] = [each for each in find(frames, None, finder()).notes if "briefly lost" in each]
     assert note.values["places"] == "frames 5-7"
+
+
+@pytest.mark.parametrize("finder", [Tracked, Features])
+@pytest.mark.parametrize(
+    ("black", "kept"), [([16], range(16)), ([0], range(1, 17)), ([0, 1, 2, 16], range(3, 16))]
+)
+def test_black_frames_at_the_ends_cost_no_others(stand_ins, finder, black, kept):
+    frames = scene(DOG, length=17)
+    for t in black:
+        frames[t][:] = 0
+    [track] = find(frames, None, finder()).tracks
+    assert track.frames == kept
+    assert worst_iou(track, frames, RED) > 0.7
 
 
 @pytest.mark.parametrize(
@@ -305,7 +340,7 @@ def test_without_weights_the_finder_without_labels_serves(stand_ins, monkeypatch
 def test_subjects_become_individuals_and_their_labels_are_declared(stand_ins, tmp_path, capsys):
     clip = write_frames(tmp_path / "clip", scene(DOG, OWNER, length=12))
     root = prepare(clip, "--subject", "1", "--subject", "2")
-    assert "depend on labels, through DETR and SAM 2" in capsys.readouterr().out
+    assert "through DETR and SAM 2. To do without labels" in capsys.readouterr().out
     encoder = dict(type="encoders/light_unet", num_landmarks=3, width=4, levels=1)
     bottleneck = dict(type="bottlenecks/gaussian")
     config = dict(
@@ -369,6 +404,16 @@ def test_masks_of_ones_own_are_read(tmp_path, form):
     assert worst_iou(track, frames, RED) > 0.92
 
 
+def test_missing_mask_files_are_told_from_an_absent_subject(tmp_path):
+    frames = scene((RED, 24, lambda t: 70 if t else None), length=12)
+    finder = write_masks(tmp_path, frames[:9])
+    (tmp_path / "mask_4.png").unlink()
+    notes = {note.code: note.values for note in find(frames, None, finder).notes}
+    assert notes["missing_masks"]["places"] == "frames 4, 9-11"
+    assert notes["absent_subject"]["frames"] == "frame 0"
+    assert "subject_hidden" not in notes
+
+
 def test_colours_on_a_transparent_background_are_subjects(tmp_path):
     frames = scene(DOG, OWNER)
     for t, frame in enumerate(frames):
@@ -397,6 +442,7 @@ def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys, is_renamed)
     clip, masks = write_frames(tmp_path / "clip", frames), tmp_path / "masks"
     write_masks(masks, frames)
     root = prepare(clip, "--masks", str(masks))
+    assert "depend on labels, through given masks.\n" in capsys.readouterr().out
     assert FrameStore(root).describe_finder() == {"finder": {"type": "detectors/tracked"}}
     if is_renamed:
         for file in list(masks.iterdir()):
