@@ -7,8 +7,8 @@ import torch
 from scipy.sparse.csgraph import connected_components
 
 import zoo
-from components.datasets import point_tracks
-from components.datasets.point_tracks import select_keyframes
+from components.data import keyframe_tracks
+from components.data.keyframe_tracks import select_keyframes
 from registry import load_config, train
 from tests.support.tiny import biped, discovery
 from tests.support.tiny.handheld import write_frames
@@ -41,13 +41,13 @@ def clip(tmp_path):
 @pytest.fixture
 def transitions(monkeypatch):
     """Collect which keyframes are linked, for each search for tracks."""
-    links, discover = [], point_tracks.discover_tracks
+    links, discover = [], keyframe_tracks.discover_tracks
 
     def record(features, masks, transitions, *args):
         links.append([each is not None for each in transitions])
         return discover(features, masks, transitions, *args)
 
-    monkeypatch.setattr(point_tracks, "discover_tracks", record)
+    monkeypatch.setattr(keyframe_tracks, "discover_tracks", record)
     return links
 
 

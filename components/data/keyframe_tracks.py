@@ -1,0 +1,116 @@
+"""Choose the keyframes of a dataset's clips, and find tracks of points through them."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from functools import cache, partial
+from itertools import pairwise
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from components.data.motion.cuts import are_photographs, sample_cuts
+from components.data.motion.keypoint_propagation import (
+    GRID_SIZE,
+    MAX_KEYFRAME_STEP,
+    Transition,
+    link_frames,
+)
+from components.data.motion.track_discovery import discover_tracks
+from components.data.store.training_masks import has_training_masks
+from components.data.wrapped_frames import read_rgb
+from components.ops.stats.patch_features import MIN_FOREGROUND
+from components.ops.stats.skeleton import find_skeleton
+from components.training.fit_encoder import is_frames
+from registry.contract import as_encoding, need
+from registry.data.loader import collate, evenly_spaced, to_batch
+from registry.errors import ConfigError
+from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
+
+SPAN_LENGTH = 8  # consecutive keyframes, where the clips are too long to be followed whole
+MIN_MASK_SHARE = 0.4  # of a cell; a shin may fill less than half of one
+
+Keyframe = tuple[int, int]  # the number of a clip, and the position in it
+
+
+def select_keyframes(lengths: Sequence[int], max_frames: int) -> list[Keyframe]:
+    """Return up to ``max_frames`` frames of clips of these lengths, in the order of time."""
+    step = min(math.ceil(sum(lengths) / max_frames), MAX_KEYFRAME_STEP)
+    frames = [(clip, t) for clip, length in enumerate(lengths) for t in range(0, length, step)]
+    if len(frames) <= max_frames:
+        return frames
+    span_length = min(SPAN_LENGTH, max_frames)
+    spans = evenly_spaced(len(frames) // span_length, max_frames // span_length)
+    return [frames[span * span_length + i] for span in spans for i in range(span_length)]
+
+
+@torch.no_grad()
+def track_keyframes(
+    dataset: Any, keyframes: Sequence[Keyframe], encoder: Any, count: int, seed: int
+) -> tuple[Array, Array]:
+    """Return x, y and confidence (T, K, 3) of ``count`` points, and their skeleton (K - 1, 2).
+
+    Args:
+        dataset: of clips.
+        keyframes: T of its frames.
+        encoder: fitted to its images, and in evaluation mode; gives features and a foreground.
+        count: K.
+        seed: for the choice of the points.
+
+    Raises:
+        ConfigError: the images show no subject.
+    """
+    clips = [frames for _, frames in dataset.clip_ranges()]
+    findings = dataset.findings() if is_frames(dataset) else []
+    masked_clips = {clip for clip, each in enumerate(findings) if has_training_masks(each)}
+    encoded = []
+    for clip, t in track_progress(keyframes, len(keyframes), "features of the keyframes"):
+        mask = dataset.subject_mask(clips[clip][t]) if clip in masked_clips else None
+        encoded.append(_encode(encoder, read_rgb(dataset, clips[clip][t]), mask))
+    features, masks = map(torch.stack, zip(*encoded))
+    if not masks.any():
+        raise ConfigError(
+            "data.train: no subject is found in the images. Use images with some background "
+            "around the subject, or prepare them with keypoint-zoo prepare video."
+        )
+    transitions = _estimate_transitions(dataset, clips, keyframes)
+    xy, confidence = discover_tracks(features, masks, transitions, count, seed)
+    skeleton = np.array(find_skeleton(xy, confidence, masks), np.float32).reshape(-1, 2)
+    return torch.cat([xy, confidence[..., None]], dim=-1).numpy(), skeleton
+
+
+def _encode(encoder: Any, image: Array, mask: Array | None) -> tuple[Tensor, Tensor]:
+    """Return an image's features (C, h, w), and its subject (G, G) bool, on the CPU."""
+    batch = to_batch(collate([{"target": image}]), next(encoder.parameters()).device)
+    encoding = as_encoding(encoder(need(batch, "driving")))
+    if mask is None:
+        logits = need(encoding, "foreground").float().cpu().logit(MIN_FOREGROUND)
+        subject = F.interpolate(logits, GRID_SIZE, mode="bilinear") > 0
+    else:
+        shares = F.adaptive_avg_pool2d(torch.from_numpy(mask)[None, None], GRID_SIZE)
+        subject = shares > MIN_MASK_SHARE
+    return need(encoding, "features")[0].float().cpu(), subject[0, 0]
+
+
+def _estimate_transitions(
+    dataset: Any, clips: Sequence[range], keyframes: Sequence[Keyframe]
+) -> list[Transition | None]:
+    """Return how each keyframe moves to the next; None unless they are close in one shot."""
+    read = partial(read_rgb, dataset)
+
+    @cache
+    def is_video(clip: int) -> bool:  # two photographs of like subjects may pass for one shot
+        return not are_photographs(*sample_cuts(read, clips[clip]))
+
+    transitions = []
+    pairs = track_progress(pairwise(keyframes), len(keyframes) - 1, "optical flow")
+    for (clip, start), (other, stop) in pairs:
+        is_linked = clip == other and stop - start <= MAX_KEYFRAME_STEP and is_video(clip)
+        frames = clips[clip][start : stop + 1]
+        transitions.append(link_frames(list(map(read, frames))) if is_linked else None)
+    return transitions
