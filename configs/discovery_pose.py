@@ -7,6 +7,7 @@ It downloads DINOv2-small once (88 MB, Apache-2.0).
 Expects data/video: a set from keypoint-zoo prepare, a video, or a folder of clips or photographs;
 name another with --cfg-options data.train.root=PATH. The subject should span a quarter of the image
 or more. At most 480 frames are used. If the camera looks from above, add rotation=180.
+To change the backbone, set both model.encoder.encoder and data.train.encoder.encoder.
 For a score, it expects data/labelled, as discovery_frames.py does.
 For a fast model without the backbone: keypoint-zoo distill.
 """
@@ -41,7 +42,7 @@ model = dict(
     num_landmarks=num_landmarks,
 )
 losses = dict(
-    tracks=dict(type="losses/annotated", weight=0.1, deviation=0.06),
+    tracks=dict(type="losses/annotated", weight=0.2, deviation=0.06),
     features=dict(type="losses/feature_reconstruction", unusual=3.0),
     equivariance=dict(type="losses/equivariance_points", weight=3.0, optional=True),
 )

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from components.data.wrapped_frames import read_extra, read_rgb
+from registry.framing import unwrap_dataset
+from registry.io.provenance import digest_files
 from registry.protocols import ClipDataset, Encoder
 from registry.roles import DATASETS
 from registry.type_aliases import Array
@@ -30,7 +32,7 @@ class PointTracks:
     method can learn from them with ``losses/annotated``. No label is read.
 
     The subject is a prepared set's mask, or else the encoder's foreground. The tracks are kept in
-    the run's folder. They take about 1 MB of memory for each keyframe while they are computed.
+    the run's folder. They take about 2 MB of memory for each keyframe while they are computed.
 
     Args:
         frame_dataset: any dataset with ``clip_ranges()``, ``image(number)`` and ``size(number)``,
@@ -39,7 +41,8 @@ class PointTracks:
             images, but not trained.
         num_landmarks: K.
         max_frames: the most keyframes. Up to three frames are skipped between two of them. If that
-            leaves too many, short spans are taken from all over the clips.
+            leaves too many, short spans are taken from all over the clips. ``data.train_size``
+            limits only the keyframes that are learned, and not those that are followed.
 
     Attributes:
         pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
@@ -90,7 +93,7 @@ class PointTracks:
 
         Shapes: target, source (H, W, 3) uint8 RGB; keypoints (K, 2) float32; visible (K,) float32,
             their confidence from 0 to 1; size (2,) float32, width and height in original pixels;
-            name "<clip>/<number of the frame in it>".
+            name "<clip>/<position among its used frames>".
         """
         clip, t = self._keyframes[index]
         name, frames = self._clips[clip]
@@ -113,7 +116,9 @@ class PointTracks:
         """
         from components.data.landmark_cache import load_states, save_states
 
-        source = f"{cache.source} {cache.seed} {self._keyframes}"
+        # a run that has no checkpoint yet may be started again on other data
+        files = digest_files(getattr(unwrap_dataset(self), "source_files", ()))
+        source = f"{cache.source} {cache.seed} {self._keyframes} {files}"
         key = hashlib.sha256(source.encode()).hexdigest()
         tracks = load_states(cache.folder / TRACKS_FILE, key)
         skeleton = load_states(cache.folder / SKELETON_FILE, key)

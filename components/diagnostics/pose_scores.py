@@ -16,7 +16,9 @@ from components.diagnostics.landmarks import Foreground, measure_landmarks
 from components.diagnostics.limbs import cover_limbs, find_sliding
 from components.ops.pixel_coordinates import to_pixel
 from registry.data.loader import collate, evenly_spaced, to_batch
+from registry.framing import unwrap_dataset
 from registry.type_aliases import Array
+from registry.typecheck import is_shipped
 
 NUM_PAIRS = 12
 PAIR_GAP = 8  # frames; long enough for a landmark to slide, and short enough for the flow
@@ -42,9 +44,14 @@ class PoseScores(NamedTuple):
 
 
 class FramePairs:
-    """Frames from all over a ``datasets/frames``, on which several models can be scored alike."""
+    """Frames from all over a ``datasets/frames``, on which several models can be scored alike.
 
-    def __init__(self, frames: Any) -> None:
+    Args:
+        dataset: such a dataset, or one that wraps it.
+    """
+
+    def __init__(self, dataset: Any) -> None:
+        frames = unwrap_dataset(dataset)
         clips = [clip for _, clip in frames.clip_ranges()]
         sharp = list(compress(clips, map(has_training_masks, frames.findings())))
         self.has_sharp_masks = bool(sharp)
@@ -55,14 +62,15 @@ class FramePairs:
         ]
         spans = [spans[i] for i in evenly_spaced(len(spans), NUM_PAIRS)]
         ends = sorted({index for span in spans for index in (span[0], span[-1])})
-        self.images = {index: frames.image(index) for index in ends}
         masks = {index: frames.subject_mask(index) for index in ends}
         self.masks = {i: m >= 0.5 for i, m in masks.items() if m is not None and m.max() >= 0.5}
         self.transitions = {
             (span[0], span[-1]): link_frames([read_rgb(frames, index) for index in span])
             for span in spans
-            if len(span) > 1
+            if len(span) > 1 and _shows_own_frames(dataset)
         }
+        used = ends if any(self.transitions.values()) else self.masks
+        self.images = {index: frames.image(index) for index in used}
 
     def score(self, pipeline: Any) -> PoseScores:
         """Return the scores of a pipeline in evaluation mode."""
@@ -97,6 +105,13 @@ def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:
     distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
     covered = distances.min(axis=1) <= COVER_RADIUS * len(pixels) ** 0.5
     return float(on_subject.mean()), float(covered.mean())
+
+
+def _shows_own_frames(dataset: Any) -> bool:
+    """Return whether a model has seen the innermost frames; a user's wrapper may crop them."""
+    while is_shipped(type(dataset)) and hasattr(dataset, "frame_dataset"):
+        dataset = dataset.frame_dataset
+    return not hasattr(dataset, "frame_dataset")
 
 
 @torch.no_grad()

@@ -20,7 +20,7 @@ from registry.data.loader import (
 )
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
-from registry.io.start_weights import Weights, use_weights
+from registry.io.start_weights import Weights, fits_weights, use_weights
 from registry.wording import format_count
 
 NUM_IMAGES = 24
@@ -32,7 +32,7 @@ MIN_ON_SUBJECT = 0.7
 MIN_ON_MOVING = 0.25  # a part that rests is missing from masks by motion
 MIN_ON_FOLLOWED = 0.4  # the same masks, of a subject that moves as a whole
 MIN_DISTINCT_SHARE = 0.5
-MIN_LIMBS = 0.7
+MIN_LIMBS = 0.75
 MAX_SLIDING = 0.4
 
 SCORE_WORDS = {
@@ -46,12 +46,12 @@ ON_BACKGROUND = (
     "the configs, discovery_pose keeps to the subject best."
 )
 UNCOVERED_LIMBS = (
-    "the landmarks cover only {limbs:.0%} of the subject's thin parts, such as legs, so they do "
-    "not describe its pose. Use discovery_pose, or raise num_landmarks."
+    "the landmarks cover only {limbs:.0%} of the subject's thin parts, such as legs, so they miss "
+    "much of its pose. Of the configs, discovery_pose covers limbs best; more landmarks help too."
 )
 SLIDING = (
     "{sliding:.0%} of the landmarks leave their place on the body within a few frames, as when it "
-    "turns fast or is blurred. Use discovery_pose, or label a few frames for keypoint-zoo fit."
+    "turns fast or is blurred. To follow such a subject, label a few frames for keypoint-zoo fit."
 )
 
 
@@ -84,7 +84,7 @@ def judge_landmarks(
         message = "most landmarks coincide. Train for longer, or with fewer."
         warnings.append(Finding("coinciding_landmarks", message, **values))
     records = frames.findings() if is_frames(frames) else []
-    details, scores, pose_warnings = _judge_pose(pipeline, frames, start)
+    details, scores, pose_warnings = _judge_pose(pipeline, datasets("train"), start)
     values |= scores
     warnings += pose_warnings
     has_masks = "on_subject" in scores
@@ -158,15 +158,15 @@ def predict_some(pipeline: Any, datasets: LazyDatasets) -> Tensor | None:
 
 
 def _judge_pose(
-    pipeline: Any, frames: Any, start: Weights | None
+    pipeline: Any, dataset: Any, start: Weights | None
 ) -> tuple[str, dict[str, Any], list[Finding]]:
     """Return the words, the values and the warnings for the scores on masks and flow."""
     scores, at_start = PoseScores(), PoseScores()
     what, required = "the subject", MIN_ON_SUBJECT
-    if is_frames(frames):
-        pairs = FramePairs(frames)
+    if is_frames(frames := unwrap_dataset(dataset)):
+        pairs = FramePairs(dataset)
         scores = pairs.score(pipeline)
-        if start is not None:
+        if start is not None and fits_weights(pipeline, start):
             with use_weights(pipeline, start):
                 at_start = pairs.score(pipeline)
         if not pairs.has_sharp_masks:

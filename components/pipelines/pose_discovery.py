@@ -10,8 +10,15 @@ from torch import Tensor
 from components.pipelines.feature_reconstruction import FeatureReconstruction
 from components.rendering.select_limbs import select_limbs
 from registry.data.loader import RunCache
+from registry.findings import Finding
 from registry.protocols import Bottleneck, Decoder, Encoder, Rasterizer
 from registry.roles import PIPELINES
+from registry.runtime.progress import write_line
+
+NEW_LANDMARKS = (
+    "the points are chosen anew for these data, so the landmarks will not keep the body parts that "
+    "they had. To apply a model to another clip, predict with it."
+)
 
 
 @PIPELINES.register_module("pipelines/pose_discovery")
@@ -52,6 +59,8 @@ class PoseDiscovery(FeatureReconstruction):
             ConfigError: they show no object.
         """
         if skeleton := getattr(dataset, "skeleton", None):
+            if self.limbs() and self.limbs() != skeleton:
+                write_line(Finding("new_landmarks", NEW_LANDMARKS))
             self.adjacency.zero_()
             for limb in skeleton:
                 self.adjacency[limb] = 1

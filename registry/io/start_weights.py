@@ -37,13 +37,20 @@ def find_changed(start: Weights, weights: Weights) -> dict[str, Tensor]:
     }
 
 
+def fits_weights(pipeline: nn.Module, weights: Weights) -> bool:
+    """Return whether weights fit a pipeline, whose buffers may have grown in training."""
+    shapes = {name: getattr(value, "shape", None) for name, value in pipeline.state_dict().items()}
+    return shapes == {name: value.shape for name, value in weights.items()}
+
+
 @contextmanager
 def use_weights(pipeline: nn.Module, weights: Weights) -> Iterator[None]:
-    """Give a pipeline other weights within the block, without building it a second time."""
+    """Give a pipeline other weights within the block, without building it a second time.
+
+    They must have the names and the shapes of its own; see :func:`fits_weights`.
+    """
     tensors = pipeline.state_dict()
-    own = {
-        name: tensors[name].clone() for name in find_changed(weights, tensors) if name in tensors
-    }
+    own = {name: tensors[name].clone() for name in find_changed(weights, tensors)}
     try:
         for name in own:
             tensors[name].copy_(weights[name])

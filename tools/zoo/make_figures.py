@@ -70,7 +70,7 @@ def run_readme(work: Path, clip: Array, joints: Mapping[str, Array]) -> None:
     (work / "clicks.csv").write_text(f"file,{header}\nclip/000000,{row}\n", "utf-8")
     commands = (
         "prepare video {0}/clip.mp4 --out {0}/set",
-        "train discovery_frames --work-dir {0}/run --resume --cfg-options data.train.root={0}/set",
+        "train discovery_pose --work-dir {0}/run --resume --cfg-options data.train.root={0}/set",
         "predict {0}/run {0}/set --out {0}/landmarks",
         "fit {0}/set --labels {0}/clicks.csv --out {0}/named",
         "predict {0}/named {0}/set --out {0}/points",

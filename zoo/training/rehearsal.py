@@ -59,8 +59,9 @@ def rehearsal_config(
     short, data = copy.deepcopy(dict(cfg)), cfg.get("data", {})
     if data.get("annotated") or "frame_dataset" in data.get("train", {}) or "data" not in cfg:
         raise ConfigError(
-            "--rehearse is for configs that learn from pairs of unlabelled frames. For a short run "
-            "of this one on its own data, give --cfg-options train.iterations=20."
+            "--rehearse is for configs that learn from pairs of unlabelled frames, and not from "
+            "labels, sequences or tracks. For a short run of this one on "
+            "its own data, give --cfg-options train.iterations=20."
         )
     size = data.get("train", {}).get("image_size") or cfg.get("image_size", 128)
     figures = {"type": "datasets/figures", "image_size": size, "figures": (1, 1)}

@@ -22,7 +22,8 @@ HALF_WIDTHS = (1.5, 2, 3, 4, 6, 8, 11)  # in cells; of the discs that are fitted
 DISC_MARGIN = 1.25  # lets a disc reach into the corners of a thick part, which are no limbs
 THINNESS_POWER = 2.0
 MOTION_POWER = 2.0
-MIN_MOTION = 0.3  # of the body's mean, so that a trunk that rests still gets landmarks
+EVEN_SHARE = 0.2  # of the weight, which is spread evenly so that trunk and head get landmarks
+MIN_MOTION = 0.3  # of the body's mean; the regression may give less than 0
 MOTION_PENALTY = 0.003  # of the ridge regression, for features of unit length
 AFFINE_PENALTY = 1e-3  # keeps the fit defined for an empty mask
 EPSILON = 1e-9
@@ -41,7 +42,9 @@ def weigh_articulation(
     weights = torch.from_numpy(np.stack([weigh_thin_parts(mask) for mask in masks.numpy()]))
     if any(transitions):
         weights *= _expect_motion(masks, features, transitions) ** MOTION_POWER
-    return weights
+    areas = masks.sum(dim=(1, 2), keepdim=True).clamp(min=1)
+    even = masks * weights.sum(dim=(1, 2), keepdim=True) / areas
+    return torch.lerp(weights, even, EVEN_SHARE)
 
 
 def weigh_thin_parts(mask: Array) -> Array:

@@ -111,6 +111,7 @@ def forward_backward(likelihood: Tensor, transitions: Sequence[Transition | None
         if transition is not None:
             expected = _move(posterior[t], transition.backward)
             posterior[t + 1] = _normalize(expected * likelihood[t + 1])
+    posterior[-1] = _normalize(posterior[-1])
     from_later = torch.ones(())
     for t, transition in reversed(list(enumerate(transitions))):
         if transition is None:

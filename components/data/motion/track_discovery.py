@@ -51,7 +51,7 @@ MIN_LOGIT = 2 * math.log(MIN_PROBABILITY)
 EPSILON = 1e-6
 
 
-class PointTracks(NamedTuple):
+class FollowedPoints(NamedTuple):
     """Points (T, K, 2), and their confidence (T, K) from 0 to 1."""
 
     xy: Tensor
@@ -71,7 +71,7 @@ def discover_tracks(
     transitions: Sequence[Transition | None],
     count: int,
     seed: int,
-) -> PointTracks:
+) -> FollowedPoints:
     """Return the tracks of ``count`` points that describe the subject's pose.
 
     Args:
@@ -91,7 +91,7 @@ def discover_tracks(
     frames = _choose_start_frames(weights, masks, generator)
     places = [_spread_points(weights[t], count, generator) for t in frames]
     groups = [follower.follow_from(t, xy) for t, xy in zip(frames, places)]
-    candidates = PointTracks(*(torch.cat(field, dim=1) for field in zip(*groups)))
+    candidates = FollowedPoints(*(torch.cat(field, dim=1) for field in zip(*groups)))
 
     kept = _choose_covering(candidates, weights, count, generator)
     starts = _Starts(torch.tensor(frames).repeat_interleave(count)[kept], torch.cat(places)[kept])
@@ -109,7 +109,7 @@ class _Follower:
         on_mask = (blur(masks.float(), MASK_DEVIATION) / MASK_LEVEL).clamp(max=1)
         self.mask_logits = BACKGROUND_LOGIT * (on_mask[:, None] - 1)
 
-    def follow_from(self, frame: int, xy: Tensor) -> PointTracks:
+    def follow_from(self, frame: int, xy: Tensor) -> FollowedPoints:
         """Return the tracks of points (K, 2), by their looks in this one keyframe."""
         readout = fit_readout(self.features[[frame]], xy[None], HEATMAP_DEVIATION, RIDGE_PENALTY)
         matches = apply_readout(self.features, readout, GRID_SIZE)
@@ -117,7 +117,7 @@ class _Follower:
         starts = _Starts(torch.full((len(xy),), frame), xy)
         return _read_tracks(self._infer(MATCH_LOGIT * (matches - 1), starts), matches)
 
-    def refine(self, xy: Tensor, starts: _Starts) -> PointTracks:
+    def refine(self, xy: Tensor, starts: _Starts) -> FollowedPoints:
         """Follow points (T, K, 2) again, by their looks in all keyframes, and keep them apart."""
         penalty = PENALTY_PER_FRAME * len(xy)
         prob = None
@@ -145,11 +145,11 @@ class _Follower:
         return forward_backward(logits.clamp_(MIN_LOGIT, -MIN_LOGIT).exp_(), self.transitions)
 
 
-def _read_tracks(prob: Tensor, matches: Tensor) -> PointTracks:
+def _read_tracks(prob: Tensor, matches: Tensor) -> FollowedPoints:
     """Return the peaks, which are confident if they hold the probability and look as usual."""
     xy = find_peaks(prob)
     likeness = (prob * matches).sum(dim=(2, 3)).clamp(0, 1)
-    return PointTracks(xy, likeness * mass_around(prob, xy))
+    return FollowedPoints(xy, likeness * mass_around(prob, xy))
 
 
 def _taken_by_others(prob: Tensor) -> Tensor:
@@ -184,7 +184,7 @@ def _spread_points(weights: Tensor, count: int, generator: torch.Generator) -> T
 
 
 def _choose_covering(
-    candidates: PointTracks, weights: Tensor, count: int, generator: torch.Generator
+    candidates: FollowedPoints, weights: Tensor, count: int, generator: torch.Generator
 ) -> list[int]:
     """Return candidates of which each confidently covers most of what the earlier ones leave."""
     shares = weights.flatten(1)

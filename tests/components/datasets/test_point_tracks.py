@@ -1,5 +1,7 @@
 """`discovery_pose` learns from tracks that its dataset finds, and keeps their skeleton."""
 
+import shutil
+
 import cv2
 import numpy as np
 import pytest
@@ -9,9 +11,11 @@ from scipy.sparse.csgraph import connected_components
 import zoo
 from components.data import keyframe_tracks
 from components.data.keyframe_tracks import select_keyframes
-from registry import load_config, train
+from components.data.store.reader import FrameStore
+from registry import build, load_config, train
+from registry.data.loader import RunCache
 from tests.support.tiny import biped, discovery
-from tests.support.tiny.handheld import write_frames
+from tests.support.tiny.handheld import prepare, write_frames
 
 NUM_LANDMARKS = 6
 
@@ -120,3 +124,36 @@ def test_another_method_learns_the_tracks_from_its_pixels(clip, tmp_path):
     image = torch.tensor(item["target"]).movedim(-1, 0)[None] / 255
     xy = job.evaluated().eval().predict(image).landmarks.xy[0].numpy()
     assert np.median(np.linalg.norm(xy - item["keypoints"], axis=-1)) < 0.1
+
+
+def find_tracks(root, folder):
+    dataset = build(config(root)["data"]["train"], "data.train", "datasets")
+    folder.mkdir(exist_ok=True)
+    dataset.prepare(RunCache(folder, "", 0, print))
+    return np.stack([dataset.sample(t, None)["keypoints"] for t in range(len(dataset))])
+
+
+@pytest.mark.slow
+def test_points_keep_to_the_masks_of_a_set_that_is_prepared_anew(clip, tmp_path):
+    for side, columns in ((-1, slice(48, None)), (1, slice(48))):
+        masks = [255 * (biped.body(t, 96)[0][..., None] > 0).astype(np.uint8) for t in range(10)]
+        for mask in masks:
+            mask[:, columns] = 0
+        folder = write_frames(tmp_path / f"masks{side}", masks)
+        shutil.rmtree(tmp_path / "set", ignore_errors=True)
+        root = prepare(clip, "--masks", str(folder), "--set", "crop_scale=1.5")
+        windows = FrameStore(root).windows(0)[:, None]
+        x = (find_tracks(root, tmp_path / "run")[..., 0] + 1) / 2 * windows[..., 2]
+        assert np.mean(side * (x + windows[..., 0] - 48) > -2) > 0.9
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_a_model_that_goes_on_with_other_points_says_so(clip, tmp_path, capsys):
+    pipeline = train(config(clip), tmp_path / "run").module.pipeline
+    assert "chosen anew" not in capsys.readouterr().err
+    dataset = build(config(clip)["data"]["train"], "data.train", "datasets")
+    dataset.skeleton = [(0, 5)]
+    pipeline.prepare(dataset, RunCache(tmp_path, "", 0, print))
+    assert "chosen anew" in capsys.readouterr().err
+    assert pipeline.limbs() == [(0, 5)]

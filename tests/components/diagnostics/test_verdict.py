@@ -78,3 +78,37 @@ def test_only_landmarks_that_follow_the_legs_are_plausible(judge):
     values, codes = judge(SLIDING, start=ON_LEGS)
     assert (values["verdict"], codes) == ("doubtful", ["sliding_landmarks"])
     assert values["start_sliding"] < 0.2 < 0.9 < values["sliding"]
+
+
+def raw_datasets(tmp_path):
+    clip = write_frames(tmp_path / "clip", [biped.image(t, SIZE) for t in range(LENGTH)])
+    node = {"type": "datasets/frames", "root": str(clip), "image_size": SIZE, "pair": "same"}
+    return LazyDatasets(parse_section({"data": {"train": node}}, "data"))
+
+
+def test_a_start_whose_shapes_have_changed_is_not_scored(tmp_path):
+    datasets = raw_datasets(tmp_path)
+    model = Scripted(datasets("train"), ON_LEGS)
+    values = judge_landmarks(model, datasets, 0, {"manner": torch.zeros(0)})[0].values
+    assert "sliding" in values
+    assert "start_sliding" not in values
+
+
+def test_a_model_is_not_given_the_frames_within_a_users_wrapper(tmp_path):
+    class Halved:
+        def __init__(self, frame_dataset):
+            self.frame_dataset = frame_dataset
+
+        def __len__(self):
+            return LENGTH
+
+        def image(self, index):
+            return self.frame_dataset.image(index)[::2, ::2].copy()
+
+        def sample(self, index, rng):
+            return {"target": self.image(index)}
+
+    datasets = raw_datasets(tmp_path)
+    datasets.replace("train", Halved(datasets("train")))
+    verdict = judge_landmarks(Scripted(datasets("train"), ON_LEGS), datasets, 0)[0]
+    assert verdict.values["verdict"] == "undecided"

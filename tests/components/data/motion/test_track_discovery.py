@@ -49,7 +49,7 @@ def test_one_tiny_mask_gives_all_points():
     xy, confidence = discover_tracks(FEATURES[:1], masks, [], 5, 0)
     centre = torch.tensor(biped.cells(GRID_SIZE)[10, 20]).float()
     torch.testing.assert_close(xy, centre.expand(1, 5, 2), atol=0.03, rtol=0)
-    assert confidence.isfinite().all()
+    assert ((confidence >= 0) & (confidence <= 1)).all()
 
 
 def test_thin_legs_outweigh_a_trunk_of_several_times_their_area():
