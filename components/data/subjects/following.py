@@ -24,6 +24,7 @@ SEARCH_MARGIN = 1.0  # if it is not in it
 FIRST_MARGIN = 4.0  # if it is not there either, right after its prompt
 PROMPT_MARGIN = 0.05  # around a prompt's box, beyond which nothing belongs to the subject
 MIN_LENGTH = 0.1  # of the frame's shorter side; a smaller subject gets the margins of this length
+MAX_WIDENINGS = 3  # a window that has caught only the heel of a runner is too small once more
 STABILITY_OFFSET = 2.0  # of the logits
 MASK_SIZE = 256
 MIN_LOGIT = -1.0  # below 0, since thin parts are drawn with less confidence
@@ -100,7 +101,12 @@ def _find_near(
         mask = look(box, SEARCH_MARGIN)
         is_speed_unknown = step == 1 and not is_lost
         return mask or (look(box, FIRST_MARGIN) if is_speed_unknown else None)
-    return (look(_box(mask), WIDE_MARGIN) or mask) if _is_cut_off(mask, keyframe) else mask
+    for _ in range(MAX_WIDENINGS):
+        wider = look(_box(mask), WIDE_MARGIN) if _is_cut_off(mask, keyframe) else None
+        if wider is None:
+            break
+        mask = wider
+    return mask
 
 
 def _box(mask: Mask) -> Box:

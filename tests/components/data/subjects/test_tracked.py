@@ -451,3 +451,9 @@ def test_a_set_notices_that_its_masks_have_changed(tmp_path, capsys, is_renamed)
         write_masks(masks, frames[::-1])
     assert main(["prepare", "video", str(clip), "--out", str(root), "--masks", str(masks)]) == 2
     assert "mask files that have changed" in capsys.readouterr().err
+
+
+def test_a_subject_that_has_almost_left_the_window_is_drawn_whole(stand_ins):
+    frames = scene((RED, 24, lambda t: 50 if t < 4 else 102), length=5)
+    (track,) = find(frames, "26,36,48,48", Tracked(interval=1 / FPS)).tracks
+    assert worst_iou(track, frames, RED) > 0.8
