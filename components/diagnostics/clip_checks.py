@@ -26,6 +26,7 @@ from registry.data.loader import evenly_spaced
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.image_size import as_pair
+from registry.roles import DATASETS
 
 MAX_STRETCH_RATIO = 1.2  # between the aspect ratios of images that count as alike
 MAX_NAMED_CLIPS, MAX_NAMES = 200, 500  # clips whose frames' names are compared, and names of each
@@ -50,6 +51,8 @@ def check_clips(dataset: Any) -> Iterator[Finding]:
         return
     yield from _check_shapes(dataset, is_prepared)
     if frames is dataset and frames.pair == "same":
+        return
+    if isinstance(dataset, DATASETS.get("datasets/point_tracks")):  # it links no two scenes
         return
     problem = _find_series(frames)
     with suppress(*READ_ERRORS):

@@ -33,7 +33,7 @@ MIN_ON_MOVING = 0.25  # a part that rests is missing from masks by motion
 MIN_ON_FOLLOWED = 0.4  # the same masks, of a subject that moves as a whole
 MIN_DISTINCT_SHARE = 0.5
 MIN_LIMBS = 0.75
-MAX_SLIDING = 0.4
+MAX_SLIDING = 0.6  # on a subject that spins, the flow itself is often wrong
 
 SCORE_WORDS = {
     "on_subject": "{on_subject:.0%} lie on {what}",

@@ -24,6 +24,7 @@ from zoo.recordings.recording import Recording
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
 NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its rounding
+MIN_RELATIVE_SCORE = 0.5  # of the usual one in training
 MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
 
 
@@ -141,11 +142,29 @@ class Diagnostics:
                 total=len(scores),
             )
             write_line(finding)
+        if len(scores) and not expected and self._recording.is_prepared:
+            self._compare_with_training(float(scores.mean()))
         self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
             warn_out_of_distribution(self.ood_remarks, self.name, hint)
         return needs_labels
+
+    def _compare_with_training(self, mean: float) -> None:
+        """Warn of far lower scores than in training; the frames of crops are not checked singly."""
+        detector = self._chain.pose.model.ood_detector
+        if detector is None or "score" not in detector.quantiles:
+            return
+        _, _, usual, _, _ = detector.quantiles["score"]
+        if mean < MIN_RELATIVE_SCORE * usual:
+            message = (
+                "{name}: the points are doubtful, with a mean score of {mean:.2f} against "
+                "{usual:.2f} in training. The subject may look different, or be seen from another "
+                "side. Train a model on this recording too."
+            )
+            write_line(
+                Finding("unfamiliar_subject", message, name=self.name, mean=mean, usual=usual)
+            )
 
     def _check_shape(self, hint: str) -> None:
         """Warn if the model has seen whole frames of a shape that distorts them."""

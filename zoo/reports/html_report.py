@@ -131,6 +131,7 @@ def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
     if (
         by_protocol.get("jitter", {}).get("extra", {}).get("jitter per movement", 0)
         > MAX_RELATIVE_JITTER
+        and not by_protocol["jitter"].get("warnings")  # as on photographs
     ):
         yield "Landmarks jitter from frame to frame. Smooth them: keypoint-zoo predict --smooth 5."
     if by_protocol.get("equivariance", {}).get("value", 0) > MAX_EQUIVARIANCE_ERROR:

@@ -1,6 +1,7 @@
 """`discovery_pose` learns from tracks that its dataset finds, and keeps their skeleton."""
 
 import shutil
+from dataclasses import replace
 
 import cv2
 import numpy as np
@@ -100,7 +101,8 @@ def test_no_flow_joins_two_clips_or_two_photographs(transitions, tmp_path):
     write_frames(tmp_path / "data/a", [biped.image(t) for t in range(3)])
     write_frames(tmp_path / "data/b", [biped.image(t) for t in range(3, 5)])
     write_frames(tmp_path / "data/c", photographs)
-    train(config(tmp_path / "data"), tmp_path / "run")
+    job = train(config(tmp_path / "data"), tmp_path / "run")
+    assert "photographs" not in [finding.code for finding in job.findings]
     assert transitions == [[True, True, False, True] + [False] * 13]
 
 
@@ -157,3 +159,17 @@ def test_a_model_that_goes_on_with_other_points_says_so(clip, tmp_path, capsys):
     pipeline.prepare(dataset, RunCache(tmp_path, "", 0, print))
     assert "chosen anew" in capsys.readouterr().err
     assert pipeline.limbs() == [(0, 5)]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_crops_with_far_lower_scores_than_in_training_get_a_warning(clip, tmp_path, capsys):
+    root = prepare(clip, "--set", "autocrop=false")
+    train(config(root), tmp_path / "run")
+    model = zoo.load(tmp_path / "run")
+    usual = float(zoo.predict(model, root).scores.mean())
+    for factor, is_warned in ((1.5, False), (2.5, True)):
+        quantiles = {"score": [factor * usual] * 5}
+        model.ood_detector = replace(model.ood_detector, quantiles=quantiles)
+        zoo.predict(model, root)
+        assert ("the points are doubtful" in capsys.readouterr().err) == is_warned
