@@ -1,9 +1,9 @@
-"""Landmarks that follow legs and arms, without labels, on frozen DINOv2 features; CPU is enough.
+"""Landmarks that follow legs and arms, and their skeleton, without labels; CPU is enough.
 
 No paper has this design; that landmarks should move with the optical flow is from Lee et al.
 Points are chosen where the subject bends, and followed through its clips. A small head learns them,
 and refines them as discovery_frames.py does. Those that keep their distance form a skeleton.
-It downloads DINOv2-small once (88 MB, Apache-2.0).
+The head reads frozen features. It downloads DINOv2-small once (88 MB, Apache-2.0).
 Expects data/video: a set from keypoint-zoo prepare, a video, or a folder of clips or photographs;
 name another with --cfg-options data.train.root=PATH. The subject should span a quarter of the image
 or more. At most 480 frames are used. If the camera looks from above, add rotation=180.

@@ -57,7 +57,7 @@ class PointTracks:
 
     pseudo_labelled = True
     random_target = False
-    keypoint_names = edges = flip_pairs = ()
+    edges = flip_pairs = ()
 
     def __init__(
         self,
@@ -75,6 +75,7 @@ class PointTracks:
             raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
         self.frame_dataset: Any = frame_dataset
         self.num_landmarks = num_landmarks
+        self.keypoint_names = tuple(f"kp{k:02d}" for k in range(num_landmarks))
         self.skipped_clips = getattr(frame_dataset, "skipped_clips", [])
         self.skeleton: list[tuple[int, int]] = []
         self._encoder: Any = encoder

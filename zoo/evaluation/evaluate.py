@@ -32,7 +32,17 @@ from zoo.models.runs import open_run
 Config = str | Path | Mapping[str, Any]
 KEYPOINT_METRICS = ("metrics/regression", "metrics/keypoint_error")
 # configs with these words in their name use data that no paper has
-NON_PAPER_DATA = ("photos", "bees", "mouse", "treadmill", "worm", "frames", "puppets", "video")
+NON_PAPER_DATA = (
+    "discovery_pose",
+    "photos",
+    "bees",
+    "mouse",
+    "treadmill",
+    "worm",
+    "frames",
+    "puppets",
+    "video",
+)
 # metric arguments that refer to the keypoints or activities of one particular dataset
 DATASET_SPECIFIC_ARGUMENTS = ("eyes", "activities", "flip_pairs", "landmarks", "keypoints")
 

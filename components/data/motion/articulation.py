@@ -78,7 +78,7 @@ def _expect_motion(
     The regression from the features also finds a hand while it rests, and averages the flow's
     errors away.
     """
-    size = features.shape[-2:]
+    size = features.shape[-2], features.shape[-1]
     linked = [t for t, transition in enumerate(transitions) if transition]
     flows = [each.forward - plane(GRID_SIZE, GRID_SIZE) for each in transitions if each]
     speeds = torch.stack(list(map(_measure_bending, flows, masks[linked])))

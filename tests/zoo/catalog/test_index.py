@@ -299,6 +299,7 @@ def test_a_row_says_what_its_config_says(path):
         "detector": "keypoint-detection",
         "distillation": "keypoint-detection",
         "feature_reconstruction": "keypoint-detection",
+        "pose_discovery": "keypoint-detection",
         "frozen_features": "keypoint-detection",
         "ensemble": "keypoint-detection",
         "instance_detection": "object-detection",
