@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from registry.instances import Detections
+from registry.runtime.modules import eval_mode
 from registry.runtime.progress import write_line
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.presence import OnlinePresence
@@ -90,11 +91,13 @@ class LivePredictor:
             model, device, min_score=min_score, num_individuals=num_individuals
         )
         self._noun = predictor.noun
-        self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
+        with eval_mode(predictor.model):
+            self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
         self._min_score, self.zoom = min_score, self._chain.zoom
         if examples:
-            self._check_example(examples[0])
+            with eval_mode(predictor.model):
+                self._check_example(examples[0])
         self.names: list[str] = list(predictor.model.keypoints["names"])
         left, top, width, height = predictor.preprocess.crop or (0, 0, *WARM_UP_SIZE)
         width, height = predictor.preprocess.frame_size or (left + width, top + height)
@@ -131,7 +134,8 @@ class LivePredictor:
         chain = replace(self._chain, zoom=self.zoom)
         if isinstance(chain.detection, TopDown):
             chain = replace(chain, detection=replace(chain.detection, expected=self._expected))
-        step = chain.step([self._to_frame(frame)])
+        with eval_mode(chain.pose.model):
+            step = chain.step([self._to_frame(frame)])
         self._mention_others(step.detections[0])
         found = self._keep_present(step.estimates[0])
         self._expected = np.median(found.xy, axis=1)

@@ -25,6 +25,7 @@ from registry.io.folders import LeftOut, claim_file
 from registry.pickles import opens_old_pickles
 from registry.runtime.device import fast_bfloat16, select_device, use_device
 from registry.runtime.distributed import init_independent_ranks
+from registry.runtime.modules import unwrap_model
 from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
 from zoo.inference.corrections import keep_corrections, read_swaps
@@ -345,6 +346,7 @@ def predict_to_files(
 
 def make_predictor(model: Model | str | Path, device: str | None, **options: Any) -> Predictor:
     """Load a model, or copy it to the device; arguments and errors are those of :func:`predict`."""
+    model = unwrap_model(model)
     if not isinstance(model, Model):
         return Predictor(load(model, device=str(select_device(device))), str(model), **options)
     if device is not None:

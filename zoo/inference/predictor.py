@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
@@ -23,6 +24,7 @@ from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
+from registry.runtime.modules import eval_mode
 from registry.runtime.precision import (
     EXACT,
     NetworkPrecision,
@@ -125,7 +127,7 @@ class Predictor:
             raise ConfigError(
                 f"each region has its own number of {noun.many}. Leave out --individuals."
             )
-        self.regions = read_regions(regions) if isinstance(regions, (str, Path)) else regions
+        self.regions = read_regions(regions) if isinstance(regions, (str, os.PathLike)) else regions
         self.part, self.fill_gaps = to_part(frames), fill_gaps
         if fps is not None and not 0 < fps < math.inf:
             raise ValueError(f"--fps must be a positive number of frames per second, not {fps}.")
@@ -253,6 +255,16 @@ class Predictor:
         Raises:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
+        with eval_mode(self.model):
+            return self._run(recording, name, resume_files, proofread)
+
+    def _run(
+        self,
+        recording: Recording,
+        name: str,
+        resume_files: Mapping[int, Path] | None,
+        proofread: Labels | None,
+    ) -> Prediction:
         is_video = self.fps is not None or recording.is_from_video()
         if (self.flow_interval or 1) > 1 and not is_video and not recording.is_single_image:
             reason = "the flow follows images only as a recording, with --fps."
