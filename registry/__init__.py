@@ -76,7 +76,7 @@ def train(
     cfg: Mapping[str, Any] | Config | str | Path,
     work_dir: str | Path | None = None,
     *,
-    resume: str | Path | None = None,
+    resume: bool | str | Path | None = None,
     launcher: str = "none",
     device: str | None = None,
     find_weights: FindWeights | None = None,

@@ -14,7 +14,13 @@ from registry._compat.configs import component_name, translate_component
 from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
 from registry.roles import ROLES, Role
-from registry.typecheck import check_arguments, convert_sizes, get_constructor_hints, is_shipped
+from registry.typecheck import (
+    check_arguments,
+    convert_sizes,
+    get_constructor_hints,
+    is_shipped,
+    to_plain,
+)
 
 
 @accepts_old_names
@@ -45,6 +51,11 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
             raise ConfigError(f"{path}: {error}") from error
         cls = resolve(cfg["type"], path, slot)
         arguments = {key: value for key, value in cfg.items() if key != "type"}
+        if is_shipped(cls):  # a user's class may want the path or the array itself
+            arguments = {
+                key: value if key in get_slots(cls) else to_plain(value)
+                for key, value in arguments.items()
+            }
         check_arguments(cls, arguments, path, cfg["type"])
         arguments = convert_sizes(cls, arguments, path, cfg["type"])
         kwargs = {

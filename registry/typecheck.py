@@ -5,12 +5,15 @@ A value is valid if it matches its argument's annotation and lies within ``LIMIT
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from dataclasses import is_dataclass
 from functools import lru_cache
 from inspect import Parameter
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, TypeAlias, Union, get_args, get_origin, get_type_hints
+
+import numpy as np
 
 from registry._compat.signatures import current_signature
 from registry.errors import ConfigError, did_you_mean
@@ -268,6 +271,28 @@ def _short_repr(value: Any) -> str:
     except Exception:  # integers of thousands of digits
         return f"this {type(value).__name__}"
     return text if len(text) <= 80 else f"{text[:77]}..."
+
+
+def to_plain(node: Any, depth: int = 0) -> Any:
+    """Return a config with strings for its paths, and Python's numbers and lists for arrays.
+
+    Example:
+        >>> to_plain({"seed": np.int64(2), "widths": np.array([8, 4]), "lr": np.float32(0.1)})
+        {'seed': 2, 'widths': [8, 4], 'lr': 0.1}
+    """
+    if depth > MAX_NESTING or isinstance(node, type):  # check_json_types reports these
+        return node
+    if isinstance(node, Mapping):
+        return {key: to_plain(value, depth + 1) for key, value in node.items()}
+    if type(node) in (list, tuple):  # an option's AmbiguousList keeps its other reading
+        return type(node)(to_plain(value, depth + 1) for value in node)
+    if isinstance(node, os.PathLike):
+        return os.fspath(node)
+    if isinstance(node, np.floating):
+        return float(str(node))  # the number that was written, without float32's rounding error
+    if isinstance(node, range):
+        return list(node)
+    return node.tolist() if hasattr(node, "tolist") else node
 
 
 def check_json_types(node: Any, path: str = "", depth: int = 0) -> None:

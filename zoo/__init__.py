@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from registry.findings import KeypointZooWarning as KeypointZooWarning
     from registry.runtime.precision import use_precision as use_precision
     from zoo.distillation.distill import distill as distill
+    from zoo.evaluation.scores import evaluate as evaluate
     from zoo.fewshot.fit import fit as fit
     from zoo.hub.upload import push as push
     from zoo.inference.live import LivePredictor as LivePredictor
@@ -66,7 +67,9 @@ if TYPE_CHECKING:
     from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
     from zoo.results.tracks import Tracks as Tracks
+    from zoo.training.compare import compare as compare
     from zoo.training.initial_weights import initial_weights as initial_weights
+    from zoo.training.train import train as train
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
@@ -76,8 +79,10 @@ _LAZY_IMPORTS = {
     "Tracks": "zoo.results.tracks",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
+    "compare": "zoo.training.compare",
     "distill": "zoo.distillation.distill",
     "doctor": "zoo.models.doctor",
+    "evaluate": "zoo.evaluation.scores",
     "export": "zoo.models.export",
     "features": "zoo.models.features",
     "fit": "zoo.fewshot.fit",
@@ -89,6 +94,7 @@ _LAZY_IMPORTS = {
     "pull": "zoo.models.pull",
     "push": "zoo.hub.upload",
     "save": "zoo.models.publishing.save",
+    "train": "zoo.training.train",
     "use_precision": "registry.runtime.precision",
     "verify": "zoo.models.verify",
 }

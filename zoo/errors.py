@@ -23,6 +23,10 @@ class FormerNameWarning(DeprecationWarning):
     """An entry was asked for by a name that its index will drop."""
 
 
+class UsageError(ValueError):
+    """The command line is not valid, or the arguments of a call exclude each other."""
+
+
 class ZooError(Exception):
     """Base class of all errors of the zoo.
 

@@ -28,6 +28,7 @@ The file may be the config of another method (``--data keypointgan_h36m``). The 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection, Mapping
 from copy import deepcopy
 from pathlib import Path
@@ -40,28 +41,59 @@ from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import locate_config
 from registry.config.options import select_variables
 from registry.config.runner_keys import RUNNER_KEYS
+from registry.config.syntax import YAML_SUFFIXES
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair
+from registry.type_aliases import PathLike
 
 TRAINING_DATASETS = ("train", "prior")
+CONFIG_SUFFIXES = (".py", ".json", *YAML_SUFFIXES)
 
 
-def locate_data(data: str | Path) -> Path:
-    """Return the file of the config whose data a method should use.
+def locate_data(data: PathLike) -> Path | None:
+    """Return the file of the config that has the data; None for a set, a video or other images.
 
     Raises:
-        ConfigError: there is none, as when a folder of images is given instead.
+        ConfigError: there is neither.
     """
+    if not isinstance(data, (str, os.PathLike)):
+        raise ConfigError(
+            "--data takes the path of a prepared set, a video, a folder or a config, not a "
+            f"{type(data).__name__}. Prepare several recordings as one set."
+        )
+    path = Path(data).expanduser()
+    is_config_file = path.suffix.lower() in CONFIG_SUFFIXES
+    if path.is_file() and not is_config_file:
+        return None
     try:
-        return locate_config(data)
-    except ConfigError:
-        if not Path(data).is_dir():
+        file = locate_config(data)
+    except ConfigError as error:
+        if path.is_dir():
+            return None
+        if is_config_file:
             raise
-    raise ConfigError(
-        f"--data takes a config, but '{data}' is a folder. Give the folder as data.train.root to "
-        "learn from it, or as data.fit.root and data.test.root to score on its labels. These "
-        "settings follow --cfg-options, or --grid in `compare`."
-    )
+        raise ConfigError(f"--data: '{path}' is no file or folder, and {error}") from None
+    # A folder of images may hold another program's config.json.
+    return None if file.parent == path and not any(path.glob("*.pth")) else file
+
+
+def root_option(source: Path | Mapping[str, Any], data: PathLike) -> dict[str, str]:
+    """Return the option by which a config learns from a prepared set, a video or a folder.
+
+    Raises:
+        ConfigError: its training set reads no files.
+    """
+    root = os.path.expanduser(data)
+    dataset = read_config(source, {}).get("data", {}).get("train") or {}
+    key = "data.train"
+    while "root" not in dataset:
+        if not (dataset := dataset.get("frame_dataset")):
+            raise ConfigError(
+                f"--data: this config cannot learn from '{root}', as its data.train has no root. "
+                "Choose one for recordings, such as discovery_pose, imm_video or imm_photos."
+            )
+        key += ".frame_dataset"
+    return {f"{key}.root": root}
 
 
 def read_with_data(

@@ -26,7 +26,7 @@ from registry.config.variables import bound_names, find_unpinned_use
 from registry.errors import ConfigError, did_you_mean, format_error
 from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square
-from registry.typecheck import check_json_types
+from registry.typecheck import check_json_types, to_plain
 
 RESOLVED_CONFIG_MESSAGE = (
     "{} is a resolved config, in which '{}' has no effect. Override it in the .py config, or "
@@ -66,6 +66,7 @@ def read_config(
             cfg = read_json(source) if is_resolved(source) else _evaluate(source, variables, edits)
     if not isinstance(cfg, Mapping):
         raise ConfigError(f"{label} is not a config: it has no sections.")
+    cfg = to_plain(cfg)
     if BASE_KEY in cfg:  # reading a run must never execute a file
         raise ConfigError(f"{label}: only a .py or .yaml config can have a {BASE_KEY}.")
     try:

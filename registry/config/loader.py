@@ -22,7 +22,7 @@ from registry._compat.options import translate_variables, without_regressors_muo
 from registry._compat.signatures import accepts_old_names
 from registry.config import init_from, swaps
 from registry.config.class_names import with_registered_names
-from registry.config.data_override import locate_data, read_with_data
+from registry.config.data_override import locate_data, read_with_data, root_option
 from registry.config.edits import Edit
 from registry.config.files import (
     RESOLVED_CONFIG_MESSAGE,
@@ -34,7 +34,15 @@ from registry.config.files import (
 from registry.config.inheritance import without_merge_marks
 from registry.config.init_configs import InitConfigResolver, Source, find_init_config
 from registry.config.input_size import share_size_with_prior
-from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
+from registry.config.loaded import (
+    ConfigRef,
+    LoadedConfig,
+    LoadRecord,
+    copy_variables,
+    get_load_record,
+    merge_changes,
+)
+from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable, locate_config
 from registry.config.options import (
     options_between,
     order_options,
@@ -46,14 +54,16 @@ from registry.config.prior_skeleton import take_skeleton_from_prior
 from registry.config.runner_keys import RUNNER_KEYS, check_runner_keys
 from registry.config.sections import validate, warn_of_ignored_keys
 from registry.errors import ConfigError
+from registry.type_aliases import PathLike
+from registry.typecheck import to_plain
 
 
 @accepts_old_names
 def load_config(
-    ref: str | Path | Mapping[str, Any] | Config,
+    ref: ConfigRef,
     options: Mapping[str, Any] | None = None,
     *,
-    data: str | Path | None = None,
+    data: PathLike | None = None,
 ) -> dict[str, Any]:
     """Read a shipped config, a config file or a run's ``config.json``; apply ``options`` strictly.
 
@@ -61,6 +71,7 @@ def load_config(
         ref: name of a shipped config (``factorized_video``), path of a ``.py``, ``.yaml`` or
             ``.json`` file (anything with a suffix or a slash), a resolved config as checkpoints
             hold it, or mmengine's ``Config``, whose changes since ``fromfile`` count as options.
+            So do the variables that were changed in an earlier result of this function.
         options: dotted key -> value, as from ``--cfg-options``. An undotted key (``image_size``)
             overrides a top-level variable, and so every use of it. A dict replaces a component,
             or adds a loss or a metric under a new name; None removes a loss or a metric.
@@ -68,10 +79,11 @@ def load_config(
             An argument that a dataset lacks is passed to its ``frame_dataset`` if that has it:
             ``data.train.root`` works for clips of frames as it does for frames.
         data: another config, by name or path, whose data this method should use; see
-            registry/config/data_override.py.
+            registry/config/data_override.py. A prepared set, a video or a folder of images becomes
+            the ``root`` of ``data.train``.
 
     Returns:
-        The resolved config: plain dicts, lists and numbers. ``origins`` holds the resolved init
+        The resolved config: dicts, lists and numbers. ``origins`` holds the resolved init
         configs (those that ``train.init`` names) by name; :mod:`registry.config.init_from` says
         which options apply to them.
 
@@ -82,26 +94,70 @@ def load_config(
     changes: Mapping[str, Any] = {}
     if isinstance(ref, Config):
         ref, changes = _split_config_object(ref)
-    options = without_merge_marks(order_options([*changes.items(), *(options or {}).items()]))
-    source: Any = ref
-    if not isinstance(ref, Mapping):
-        source = locate_config(ref)
-    elif data_file is None and (variables := select_variables(options)):
-        raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
+    source: Source = ref if isinstance(ref, Mapping) else locate_config(ref)
+    if data is not None and data_file is None:
+        changes = {**changes, **root_option(source, data)}
+    options = without_merge_marks(order_options([*changes.items(), *_plain_options(options)]))
+    record = LoadRecord(source.absolute(), {}, None, {}) if isinstance(source, Path) else None
+    given = options
+    if isinstance(source, Mapping):
+        record = get_load_record(source)
+        if record and (variables := _find_changed_variables(source, record, options)):
+            source = _with_variables(source, record, variables)
+            given = {**variables, **options}
+            options = {key: value for key, value in options.items() if key not in variables}
+        if data_file is None and (variables := select_variables(options)):
+            raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
     resolve = partial(_resolve_config, options=options, data=data_file, saved_dirs=saved_dirs)
-    return compat.with_old_variables(resolve_or_uncorrected(resolve, source))
+    cfg = resolve_or_uncorrected(resolve, source)
+    if record is None:
+        return compat.with_old_variables(cfg)
+    given = order_options([*record.options.items(), *given.items()])
+    data_file = data_file.absolute() if data_file else record.data
+    return LoadedConfig(cfg, LoadRecord(record.file, given, data_file, copy_variables(cfg)))
+
+
+def _plain_options(options: Mapping[str, Any] | None) -> list[tuple[str, Any]]:
+    if options and not hasattr(options, "items"):
+        raise ConfigError(
+            f"options must be a dict, such as {{'train.iterations': 100}}, not {options!r}."
+        )
+    return [(key, to_plain(value)) for key, value in (options or {}).items()]
+
+
+def _find_changed_variables(
+    cfg: Mapping[str, Any], record: LoadRecord, options: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the variables that a program or an option has changed, and that the file reads."""
+    current = to_plain({**copy_variables(cfg), **copy_variables(select_variables(options))})
+    changed = [
+        key for key in current if key in options or current[key] != record.variables.get(key)
+    ]
+    if not changed or is_resolved(record.file) or not is_readable(record.file):
+        return {}
+    used = used_variables(record.file) & record.variables.keys()
+    return {key: current[key] for key in changed if key in used}
+
+
+def _with_variables(
+    cfg: Mapping[str, Any], record: LoadRecord, variables: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return a loaded config with all that follows from new variables; its other edits stay."""
+    before = load_config(record.file, record.options, data=record.data)
+    after = load_config(record.file, {**record.options, **variables}, data=record.data)
+    return {**merge_changes(before, to_plain(cfg), after), **variables}
 
 
 def _split_config_object(config: Config) -> tuple[Path | dict[str, Any], dict[str, Any]]:
     """Return the file of a ``Config`` and its changes as options; without a file, its values."""
-    values = without_merge_marks(config.to_dict())
+    values = without_merge_marks(to_plain(config.to_dict()))
     file = Path(config.filename or "")
     if file.is_file() and not is_resolved(file):
         with plugins.plugin_context(str(file)):
             original = Config.fromfile(file, import_custom_modules=False, lazy_import=False)
-        written = without_merge_marks(original.to_dict())
+        written = without_merge_marks(to_plain(original.to_dict()))
         if written.keys() <= values.keys():  # no option can remove a top-level key
             return file, options_between(written, values)
     if "origins" not in values and isinstance(values.get("train"), Mapping):

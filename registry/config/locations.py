@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 from registry._compat import configs as compat
 from registry.errors import ConfigError, did_you_mean
+from registry.type_aliases import PathLike
 
 ROOT = Path(__file__).resolve().parents[2]
 # zoo/configs in an installed wheel, configs in a checkout
@@ -26,13 +28,22 @@ def find_config(ref: str | Path) -> Path:
     return replacement[0] if replacement else file
 
 
-def locate_config(ref: str | Path) -> Path:
+def locate_config(ref: PathLike) -> Path:
     """Return a path for :func:`read_config`; it may name a config of an earlier release."""
+    if not isinstance(ref, (str, os.PathLike)):
+        raise ConfigError(
+            f"a {type(ref).__name__} is no config. Give the name or the file of one. To start from "
+            "a trained model, name its folder in train.init."
+        )
+    # Unlike a string or a Path, the result of training cannot mean a shipped config of its name.
+    ref = ref if isinstance(ref, (str, Path)) else os.path.join(os.curdir, ref)
     path = Path(ref)
     is_name = not path.suffix and str(ref) == path.name
     file = SHIPPED_CONFIG_DIR / f"{ref}.py" if is_name else path
     if is_readable(file):
         return file
+    if (saved := path / "config.json").is_file():  # the folder of a run
+        return saved
     shipped = [config.stem for config in SHIPPED_CONFIG_DIR.glob("*.py")]
     siblings = [str(config) for config in path.parent.glob("*.py")] if path.parent.is_dir() else []
     hint = did_you_mean(str(ref), [*siblings, *shipped] if is_name else siblings)

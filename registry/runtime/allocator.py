@@ -23,6 +23,19 @@ def keep_freed_memory(large: bool = True) -> None:
             mallopt(-3, threshold)  # M_MMAP_THRESHOLD
 
 
+def stop_keeping_memory() -> None:
+    """Undo :func:`keep_freed_memory` as far as glibc allows, and release what was kept.
+
+    Its thresholds cannot be read or made adaptive again, so they get the values that they reach by
+    themselves in a program with large arrays.
+    """
+    with suppress(AttributeError, TypeError):
+        mallopt = ctypes.CDLL(None).mallopt
+        mallopt(-1, 2**26)  # M_TRIM_THRESHOLD
+        mallopt(-3, 2**25)  # M_MMAP_THRESHOLD
+    release_freed_memory()
+
+
 def release_freed_memory() -> None:
     """Give the system back the free pages within the heap; no setting changes."""
     with suppress(AttributeError, TypeError):  # other systems have no malloc_trim

@@ -34,7 +34,7 @@ class Interrupted(Exception):
 
     def __init__(self, checkpoint: Path, signal: int = signal.SIGINT) -> None:
         super().__init__(
-            f"Stopped; {checkpoint} is complete. To resume, repeat the call with resume='auto'."
+            f"Stopped; {checkpoint} is complete. To resume, repeat the call with resume=True."
         )
         self.checkpoint, self.signal = checkpoint, signal
 

@@ -23,7 +23,6 @@ from registry.data.digests import check_training_data
 from registry.data.feature_cache import memory_budget, use_feature_cache
 from registry.data.loader import train_loader
 from registry.data.record_framing import find_differences
-from registry.errors import ConfigError
 from registry.findings import Finding, as_finding
 from registry.io import atomic, provenance
 from registry.io.start_weights import copy_start
@@ -50,6 +49,7 @@ from registry.training.work_dir import (
     default_work_dir,
     find_resume_checkpoint,
     lock_work_dir,
+    parse_resume,
     remove_results,
     save_config,
 )
@@ -61,7 +61,7 @@ def train_and_evaluate(
     cfg: Mapping[str, Any] | Config | str | Path,
     work_dir: str | Path | None = None,
     *,
-    resume: str | Path | None = None,
+    resume: bool | str | Path | None = None,
     launcher: str = "none",
     device: str | None = None,
     init_root: Path | None = None,
@@ -75,7 +75,7 @@ def train_and_evaluate(
         cfg: resolved, from :func:`registry.load_config`; the path or name of a config; or
             mmengine's ``Config``.
         work_dir: as in :func:`train`; also gets metrics.json and held_out.gif (training_frames.gif
-            without other frames). Default for a path or name: that of ``default_work_dir``.
+            without other frames). Default: that of ``default_work_dir``.
         resume, launcher, device, find_weights: as in :func:`train`.
         init_root: the folder that holds the runs named in ``train.init``; by default, the parent
             of ``work_dir``.
@@ -90,14 +90,10 @@ def train_and_evaluate(
         ConfigError: the config, the data or the checkpoint is wrong.
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
-    if not work_dir:
-        name = cfg.filename if isinstance(cfg, Config) else cfg
-        if not isinstance(name, (str, Path)):
-            raise ConfigError("a resolved config has no name. Give work_dir=.")
-        work_dir = default_work_dir(name)
-    work_dir = Path(work_dir)
+    resolved = _resolve(cfg)
+    work_dir = Path(work_dir or default_work_dir(cfg if isinstance(cfg, Config) else resolved))
     init_root = init_root or work_dir.parent
-    stage = Stage(_resolve(cfg), work_dir, init_root, resume, command=command, draws=True)
+    stage = Stage(resolved, work_dir, init_root, parse_resume(resume), command=command, draws=True)
     stage.name = _name_config(source or cfg)
     with training_context(work_dir, launcher, device) as cleanup:
         job = _run(stage, launcher, find_weights, cleanup)
@@ -115,7 +111,7 @@ def train(
     cfg: Mapping[str, Any] | Config,
     work_dir: str | Path,
     *,
-    resume: str | Path | None = None,
+    resume: bool | str | Path | None = None,
     launcher: str = "none",
     device: str | None = None,
     find_weights: FindWeights | None = None,
@@ -128,7 +124,7 @@ def train(
     Args:
         cfg: from :func:`registry.config.loader.load_config`.
         work_dir: gets config.json, log, scalars, curve, panels, last.pth and best.pth.
-        resume: checkpoint to continue from; ``"auto"`` for ``work_dir/last.pth`` if it exists.
+        resume: checkpoint to continue from; True or ``"auto"`` for ``work_dir/last.pth``, if any.
         launcher: none, pytorch (torchrun), slurm or mpi.
         device: see :func:`registry.runtime.device.select_device`. It is not stored with the run,
             which can resume on another device.
@@ -144,7 +140,9 @@ def train(
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
     work_dir = Path(work_dir)
-    stage = Stage(_resolve(cfg), work_dir, work_dir.parent, resume, trial_step=trial_step)
+    stage = Stage(
+        _resolve(cfg), work_dir, work_dir.parent, parse_resume(resume), trial_step=trial_step
+    )
     stage.name = _name_config(cfg)
     with training_context(work_dir, launcher, device) as cleanup:
         return _run(stage, launcher, find_weights, cleanup)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -12,18 +13,36 @@ from torch import distributed as dist
 
 from registry.build import build_model
 from registry.config.files import config_name
+from registry.config.loaded import ConfigRef, source_file
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.io.folders import claim_folder
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
+from registry.type_aliases import PathLike
 
 
-def default_work_dir(config: str | Path) -> Path:
-    """Return ``work_dirs/NAME`` for a config; for the config.json of a run, its folder."""
-    path = Path(config)
-    return path.parent if path.suffix == ".json" else Path("work_dirs") / config_name(path)
+def default_work_dir(config: ConfigRef) -> Path:
+    """Return ``work_dirs/NAME`` for a config; for the config.json of a run, its folder.
+
+    Raises:
+        ConfigError: the config comes from no file.
+    """
+    path = Path(config) if isinstance(config, (str, Path)) else source_file(config)
+    if path is None:
+        raise ConfigError("this config comes from no file, so it has no name. Give work_dir=.")
+    if path.suffix != ".json":
+        return Path("work_dirs") / config_name(path)
+    return path.parent.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path.parent
+
+
+def parse_resume(resume: bool | PathLike | None) -> str | None:
+    """Return ``auto`` for True, None for False, and the checkpoint for the folder of a run."""
+    if not isinstance(resume, (str, os.PathLike)):
+        return "auto" if resume else None
+    last = Path(resume, "last.pth")
+    return os.fspath(last if resume != "auto" and last.is_file() else resume)
 
 
 @contextlib.contextmanager
@@ -61,7 +80,7 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
     if resume is None:
         if last.is_file():
             raise ConfigError(
-                f"{work_dir} already holds a run. Add --resume (in Python: resume='auto') to "
+                f"{work_dir} already holds a run. Add --resume (in Python: resume=True) to "
                 "continue it, give another --work-dir, or move it away."
             )
         return None

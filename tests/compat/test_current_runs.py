@@ -44,7 +44,7 @@ def test_a_sweep_refuses_the_folder(configs, release, tmp_path):
     RunRecord(release=release, config="discovery_frames").save(tmp_path / sweep.MAIN_STAGE)
     run = SimpleNamespace(folder=tmp_path, seconds=1, load_config=lambda: changed)
     with pytest.raises(ConfigError, match=r"train\.seed") if release else nullcontext():
-        sweep._check_resumable(run)
+        sweep.check_resumable(run)
 
 
 def test_fit_refuses_the_folder(configs, release, tmp_path, monkeypatch):

@@ -504,7 +504,7 @@ def test_a_run_is_not_overwritten(run, monkeypatch, capsys):
     before = (work / "last.pth").read_bytes()
     done = inside("train", *train_command(config, work)[2:], monkeypatch=monkeypatch, capsys=capsys)
     assert assert_refused(done) == (
-        f"error: {work} already holds a run. Add --resume (in Python: resume='auto') to "
+        f"error: {work} already holds a run. Add --resume (in Python: resume=True) to "
         f"continue it, give another --work-dir, or move it away."
     )
     assert (work / "last.pth").read_bytes() == before

@@ -185,7 +185,9 @@ RENAMED = {
     },
     "zoo.commands.prepare": {"configs_of": "find_configs_using"},
     "zoo.commands.where": {"Place": "CodeCitation", "places": "find_citations"},
+    "zoo.training.sweep": {"compare": "zoo._compat.compare:compare"},
     "zoo.comparing": {
+        "compare": "zoo._compat.compare:compare",
         "LONGEST": "MAX_CALIBRATION_S",
         "Plan": "SweepRun",
         "choices": "parse_grid",

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from zoo.errors import OK, escape_control_characters
+from zoo.errors import UsageError as UsageError
 from zoo.formatting import format_number
 
 INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGINT and SIGPIPE
@@ -82,10 +83,6 @@ class CommandResult(NamedTuple):
     document: Any
     lines: Sequence[str]
     code: int = OK
-
-
-class UsageError(ValueError):
-    """The command line is not valid."""
 
 
 def notice(text: str, *, passing: bool = False) -> None:

@@ -3,6 +3,7 @@
 Every CONFIG is trained with every combination of the values of --grid, one run
 at a time on each GPU or, without any, on each core. The number of iterations
 follows from a short speed test, so the learning-rate schedule runs to its end.
+It is the same for all seeds, and train.iterations sets it instead of --minutes.
 Each config is scored with its own data and metrics, unless you give --data.
 
 The output folder gets compare.html with scores, baselines, label-free scores,
@@ -13,10 +14,10 @@ are kept.
 from __future__ import annotations
 
 import argparse
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from zoo.cli.output import (
+    CFG_OPTIONS,
     DEVICE_OPTION,
     LAUNCHER_OPTION,
     PRECISION_OPTION,
@@ -44,7 +45,12 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--seeds", type=int, default=1, help="runs of each combination (default: 1)"
     )
-    parser.add_argument("--data", metavar="FILE", help="use the data of this config for all runs")
+    parser.add_argument(
+        "--data",
+        metavar="DATA",
+        help="a prepared set, video, folder or config with the data of all runs",
+    )
+    parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument(
         "--out",
         metavar="DIR",
@@ -65,50 +71,34 @@ def run(
     out: str,
     launcher: str,
     device: str | None = None,
+    cfg_options: Sequence[str] = (),
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from registry.evaluation.results_table import align_columns, format_notes
-    from registry.runtime.device import use_device
+    from registry.config.options import parse_options
     from registry.training.runner import Interrupted
-    from zoo.reports.result_tables import collect_notes, comparison_tables, describe_best_baselines
-    from zoo.training.sweep import compare
+    from zoo.training.compare import compare
 
     try:
-        with use_device(device):
-            comparison = compare(
-                configs, out, minutes=minutes, sets=grid, seeds=seeds, data=data, launcher=launcher
-            )
-    except Interrupted as stop:
+        result = compare(
+            configs,
+            data,
+            grid=grid,
+            options=parse_options(cfg_options),
+            seeds=seeds,
+            minutes=minutes,
+            out=out,
+            parallel=True,
+            device=device,
+            launcher=launcher,
+        )
+    except KeyboardInterrupt as interrupt:
+        if not isinstance(stop := interrupt.__cause__, Interrupted):
+            raise
         lines = ["Stopped. The same command continues."]
         return CommandResult({"checkpoint": stop.checkpoint}, lines, 128 + stop.signal)
-    if comparison is None:
+    if result is None:
         return CommandResult(None, ["The last process to finish has the comparison."])
-    lines = []
-    for title, rows in comparison_tables(comparison["runs"], comparison["without_labels"]).items():
-        if title == "All":
-            lines += [*align_columns(rows, terminal_width()), ""]
-            lines += describe_best_baselines(comparison["runs"])
-            lines += format_notes(collect_notes(comparison["runs"]))
-            lines += _describe_units(comparison["runs"])
-        elif title in ("Choosing without labels", "Failed"):
-            lines += [title, *align_columns(rows, terminal_width()), ""]
-    failed = any("failed" in result for result in comparison["runs"])
-    return CommandResult(
-        comparison, [*lines, f"{out}/compare.html: all scores, baselines and panels"], int(failed)
-    )
-
-
-def _describe_units(runs: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the scores with their units, by whether lower or higher is better."""
-    rows = [row for run in runs for key in ("scores", "label_free") for row in run.get(key, ())]
-    lines = []
-    for direction, higher in (("lower", False), ("higher", True)):
-        names = dict.fromkeys(
-            f"{row['protocol']} ({row['unit']})" if row["unit"] else row["protocol"]
-            for row in rows
-            if row["higher_is_better"] == higher
-        )
-        if names:
-            lines.append(f"{direction} is better: {', '.join(names)}")
-    return [*lines, ""] if lines else []
+    failed = any("failed" in each for each in result.runs)
+    lines = result.format(terminal_width()).splitlines()
+    return CommandResult(result.to_dict(), lines, int(failed))

@@ -24,7 +24,6 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import (
@@ -40,8 +39,6 @@ from zoo.cli.output import (
 )
 from zoo.reports.paper_tables import paper_tables
 
-RESULT_SUFFIXES = (".csv", ".npz", ".h5", ".slp", ".nwb")
-
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
@@ -54,7 +51,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("model", nargs="?", metavar="MODEL", help="the model, if REF is a config")
     parser.add_argument("--checkpoint", metavar="REF", help="another way to give MODEL")
     parser.add_argument(
-        "--data", metavar="FILE", help="use the data of this config (a file or a name) instead"
+        "--data",
+        metavar="DATA",
+        help="a prepared set with labels; or a config, whose data are used",
     )
     parser.add_argument(
         "--without-labels",
@@ -121,80 +120,46 @@ def run(
     if model and checkpoint:
         raise UsageError(f"there are two models, '{model}' and '{checkpoint}'. Give one.")
     checkpoint = checkpoint or model
-    if labels is not None:
-        others = checkpoint, data, without_labels, protocol, landmark_cache, predictions, table
-        if ref is None or any(others) or cfg_options:
-            raise UsageError(
-                "--labels takes a file of predicted keypoints, with --sigmas and --json alone: "
-                "keypoint-zoo evaluate NAME_landmarks.csv --labels FILE."
-            )
-        return _score_keypoints(ref, labels, sigmas)
-    if sigmas or (ref and Path(ref).suffix.lower() in RESULT_SUFFIXES and Path(ref).is_file()):
-        raise UsageError("To score predicted keypoints, give their labels: --labels FILE.")
-    from registry.config.options import parse_options
-
+    if (labels is not None and (ref is None or table)) or (sigmas and ref is None):
+        raise UsageError(
+            "--labels takes a file of predicted keypoints, with --sigmas and --json alone: "
+            "keypoint-zoo evaluate NAME_landmarks.csv --labels FILE."
+        )
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
         return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
-    from registry.evaluation.results_table import format_results
-    from registry.runtime.device import use_device
-    from zoo.evaluation.evaluate import score
+    from registry.config.options import parse_options
+    from zoo.evaluation.scores import evaluate
 
-    config, model = (ref, checkpoint) if checkpoint else (None, ref)
-    options = parse_options(cfg_options)
-    if predictions:
-        if checkpoint or data or without_labels or protocol or landmark_cache:
-            raise UsageError("--predictions takes a config, with --cfg-options and --table alone.")
-        from zoo.evaluation.external_frames import score_frames
-
-        with use_device(device):
-            model, rows = predictions, score_frames(ref, Path(predictions), options)
-        if not rows:
-            text = (
-                f"{predictions} has a folder for each test item. From the images in its 'seen', "
-                "generate those in 'drawn'; then repeat this command."
-            )
-            return CommandResult([], [text])
-    elif landmark_cache and without_labels:
-        raise UsageError("--landmark-cache is for keypoint metrics, not --without-labels.")
-    else:
-        with use_device(device):
-            rows = score(
-                model,
-                config,
-                data=data,
-                options=options,
-                without_labels=without_labels,
-                protocols=protocol,
-                landmarks=landmark_cache,
-                launcher=launcher,
-            )
-        if not rows:  # one of several processes
-            notice("The first process has the scores.")
-            return CommandResult(None, [])
-    lines = _format_paper_table(table, {model: rows}) if table else []
-    return CommandResult(rows, [*format_results(rows, terminal_width()).splitlines(), *lines])
-
-
-def _score_keypoints(file: str, labels: str, sigmas: Sequence[float] | None) -> CommandResult:
-    if not Path(file).exists() or Path(file, "config.json").exists():
-        raise UsageError(
-            f"'{file}' is not a file of predicted keypoints. With --labels, give the table that "
-            "keypoint-zoo predict wrote: NAME_landmarks.csv."
+    scores = evaluate(
+        checkpoint or ref,
+        data,
+        config=ref if checkpoint else None,
+        options=parse_options(cfg_options),
+        without_labels=without_labels,
+        protocol=protocol,
+        landmark_cache=landmark_cache,
+        labels=labels,
+        sigmas=sigmas,
+        predictions=predictions,
+        device=device,
+        launcher=launcher,
+    )
+    if not scores and predictions:
+        text = (
+            f"{predictions} has a folder for each test item. From the images in its 'seen', "
+            "generate those in 'drawn'; then repeat this command."
         )
-    from registry.evaluation.results_table import format_notes
-    from zoo.evaluation.instance_scores import score_instances
-
-    rows = score_instances(file, labels, sigmas=sigmas)
-    cells = [["metric", "value", "n", "definition"]]
-    for row in rows:
-        formats = {"": "{:.4f}", "px": "{:.2f} px"}
-        value = formats.get(row["unit"], "{}").format(row["value"])
-        cells.append([row["metric"], value, str(row["n"]), row["definition"]])
-    notes = format_notes(rows[0]["warnings"])
-    return CommandResult(rows, [*format_table(cells, cut=False), *rows[0]["left_out"], *notes])
+        return CommandResult([], [text])
+    if not scores:  # one of several processes
+        notice("The first process has the scores.")
+        return CommandResult(None, [])
+    lines = scores.format(terminal_width()).splitlines()
+    if table:
+        lines += _format_paper_table(table, {predictions or checkpoint or ref: scores})
+    return CommandResult(scores, lines)
 
 
 def _format_paper_table(name: str, scores: Mapping[str, Any]) -> list[str]:

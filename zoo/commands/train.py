@@ -23,8 +23,6 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
-from pathlib import Path
-from typing import Any
 
 from zoo.cli.output import (
     CFG_OPTIONS,
@@ -43,7 +41,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--work-dir", metavar="DIR", help="folder of the run; default: work_dirs/CONFIG"
     )
     parser.add_argument(
-        "--data", metavar="FILE", help="use the data of this config (a file or a name) instead"
+        "--data",
+        metavar="DATA",
+        help="a prepared set, video or folder to learn from; or a config, whose data are used",
     )
     parser.add_argument(
         "--rehearse",
@@ -80,52 +80,31 @@ def run(
     """Run the command."""
     from registry.config.loader import load_config
     from registry.config.options import parse_options
-    from registry.config.sections import is_recipe
-    from registry.errors import ConfigError
 
-    if data and rehearse is not None:
-        raise ConfigError("--data and --rehearse both choose the data. Give one.")
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
-    cfg = load_config(config, options, data=data)
+    cfg = load_config(config, options, data=data)  # its mistakes need not wait for torch
     notice("importing torch ...", passing=True)
-    from registry.config.files import config_name
-    from registry.runtime.device import use_device
-    from registry.runtime.distributed import init_distributed
     from registry.runtime.shell import program_for, resume_command
-    from registry.training.runner import Interrupted, train_and_evaluate
-    from registry.training.work_dir import default_work_dir
+    from registry.training.runner import Interrupted
     from zoo.models.installed import install_hint
-    from zoo.training.initial_weights import initial_weights
-    from zoo.training.installed_start import with_installed_start
-    from zoo.training.rehearsal import (
-        ITERATIONS,
-        conclude_rehearsal,
-        drop_impossible_scoring,
-        rehearsal_config,
-    )
+    from zoo.training.train import check_data_choice, choose_work_dir, train
 
-    folder, init_root = Path(work_dir or default_work_dir(config)), None
-    real_cfg = cfg
-    if rehearse is not None:
-        cfg = rehearsal_config(cfg, rehearse or None, options.get("train.iterations", ITERATIONS))
-        # Its short first stages stay inside its folder, so that no real run starts from them.
-        folder = init_root = folder if work_dir else folder.with_name(f"{folder.name}_rehearsal")
-    how: dict[str, Any] = {"resume": resume, "launcher": launcher, "device": device}
+    clips = True if rehearse == "" else rehearse
+    check_data_choice(data, clips)
+    folder = choose_work_dir(cfg, work_dir, bool(clips))
     try:
-        if is_recipe(cfg) and not cfg["train"]["init"] and "data" not in cfg:
-            return _join_parts(cfg, folder, config_name(config))
-        if is_recipe(cfg) and "data" in cfg:
-            return _run_recipe(cfg, folder, how | {"name": config_name(config)})
-        with use_device(device):
-            init_distributed(launcher)  # all processes must choose the same config
-            if rehearse is None:
-                cfg = with_installed_start(cfg, folder, resume)
-            else:
-                cfg = drop_impossible_scoring(cfg)
-        job = train_and_evaluate(
-            cfg, folder, **how, init_root=init_root, find_weights=initial_weights, source=config
+        result = train(
+            cfg,
+            work_dir=folder,
+            resume=resume,
+            rehearse=clips,
+            device=device,
+            launcher=launcher,
+            verbose=False,
         )
-    except Interrupted as stop:
+    except KeyboardInterrupt as interrupt:
+        if not isinstance(stop := interrupt.__cause__, Interrupted):
+            raise
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
         flags += ["--device", device] if device else []
         flags += [] if rehearse is None else ["--rehearse", *filter(None, [rehearse])]
@@ -136,31 +115,7 @@ def run(
         return CommandResult(
             {"checkpoint": stop.checkpoint}, ["", message, command], 128 + stop.signal
         )
-    lines = job.summary.splitlines()
-    if lines and rehearse is not None:
-        with use_device(device):
-            lines += conclude_rehearsal(job, real_cfg, load_config(config)["train"]["iterations"])
-    elif lines:  # only the first of several processes has a summary
-        lines += install_hint(real_cfg, config, folder)
-    return CommandResult({"work_dir": folder, "results": job.rows}, lines)
-
-
-def _join_parts(cfg: dict[str, Any], folder: Path, name: str) -> CommandResult:
-    from zoo.training.recipe_training import join_frozen_parts
-
-    join_frozen_parts(cfg, folder, name)
-    line = f"{folder}: its parts need no training, and are joined. Give this folder as the model."
-    return CommandResult({"work_dir": folder, "results": []}, [line])
-
-
-def _run_recipe(cfg: dict[str, Any], folder: Path, how: dict[str, Any]) -> CommandResult:
-    from mmengine.dist import get_rank
-
-    from registry.data.out_of_distribution import predict_command
-    from registry.evaluation.results_table import summarize_results
-    from zoo.training.recipe_training import train_recipe
-
-    rows = train_recipe(cfg, folder, **how)
-    lines = [f"{folder}: its parts are joined and calibrated", "", *summarize_results(rows)]
-    lines += ["", "next:", f"  {predict_command(folder, None)}"]
-    return CommandResult({"work_dir": folder, "results": rows}, [] if get_rank() else lines)
+    lines = [*result.summary.splitlines(), *result.next_commands, *result.rehearsal]
+    if lines and result.iterations and not clips:
+        lines += install_hint(cfg, config, folder)
+    return CommandResult({"work_dir": folder, "results": result.scores}, lines)

@@ -187,7 +187,7 @@ def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> 
     }
     cfg = load_config(BASE_CONFIG, {**defaults, **options})
     node, outer = describe_as_part(ref, model.package, "teacher")
-    cfg |= outer | {"origins": {}}
+    cfg = cfg | outer | {"origins": {}}
     cfg["model"]["teacher"] = node
     cfg["train"]["init"] = {"teacher": f"{TEACHER_DIR}:pipeline"}
     if keypoints["semantics"] == "annotated":

@@ -3,24 +3,32 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
+import torch
+
+from components.data.store.reader import is_prepared
 from registry._compat.corrected_recipes import config_of_model
+from registry.config.data_override import locate_data
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
+from registry.config.loaded import ConfigRef
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import find_differences
 from registry.errors import ConfigError, did_you_mean
-from registry.evaluation.evaluator import evaluate
+from registry.evaluation.evaluator import build_metrics, evaluate
 from registry.io import checkpoint
 from registry.io.start_weights import read_start
 from registry.runtime import shell
 from registry.runtime.distributed import leave_together
 from registry.runtime.progress import write_line
 from registry.runtime.work_sharing import init_work_sharing
+from registry.type_aliases import PathLike
 from zoo.catalog import index
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.label_free_scores import score_without_labels
@@ -48,10 +56,10 @@ DATASET_SPECIFIC_ARGUMENTS = ("eyes", "activities", "flip_pairs", "landmarks", "
 
 
 def score(
-    ref: str | Path,
-    config: str | Path | None = None,
+    ref: PathLike | Model,
+    config: ConfigRef | None = None,
     *,
-    data: str | Path | None = None,
+    data: PathLike | None = None,
     options: Mapping[str, Any] | None = None,
     device: str | None = None,
     without_labels: bool = False,
@@ -62,10 +70,11 @@ def score(
     """Evaluate a model beside its baselines.
 
     Args:
-        ref: any reference that :func:`zoo.load` accepts.
+        ref: any reference that :func:`zoo.load` accepts, or a loaded model, which has no baseline
+            ``start``.
         config: whose data and metrics to use; None for the model's own: the config of the run, or
             the one that the package was trained with.
-        data: another config, whose data are used instead; see ``registry.load_config``.
+        data: another config, whose data are used instead, or frames; see :func:`zoo.evaluate`.
         options: dotted key -> value, applied to the config.
         device: where the model runs; None for a GPU if available.
         without_labels: use :func:`score_without_labels` instead of the config's metrics.
@@ -83,21 +92,36 @@ def score(
         ZooError: the model does not exist.
     """
     rank, world_size = init_work_sharing(launcher)
-    model = load(ref, device=device or best_device())
-    reference = parse_reference(ref)
-    run = open_run(reference.value) if reference.kind == "run" else None
-    source: Config
-    overrides = dict(options or {})
-    if config is not None:
-        source = config
-    elif run is not None:
-        source = run.config
+    run = None
+    if isinstance(ref, torch.nn.Module):
+        model = _copy_model(ref).to(device or best_device(), torch.float32).eval()
+        name = model.entry.name
     else:
-        source, training_overrides = _find_training_config(model, ref, bool(data), overrides)
+        path = Path(ref) if isinstance(ref, os.PathLike) else ref
+        model = load(path, device=device or best_device())
+        reference = parse_reference(path)
+        run = open_run(reference.value) if reference.kind == "run" else None
+        name = str(path)
+    run_cfg = model.run_config if run is None else run.config
+    source = run_cfg if config is None else config
+    overrides = dict(options or {})
+    if source is None:
+        source, training_overrides = _find_training_config(model, name, bool(data), overrides)
         overrides = {**training_overrides, **overrides}
-    cfg = load_config(source, overrides, data=data)
-    model_cfg = run.config if run is not None else _model_section(model)
-    _check_same_architecture(get_architecture(model_cfg), get_architecture(cfg), ref, config)
+    frames = None if data is None or locate_data(data) else os.path.expanduser(data)
+    cfg = load_config(source, overrides, data=None if frames else data)
+    _check_same_architecture(
+        get_architecture(run_cfg or _model_section(model)),
+        get_architecture(cfg),
+        name,
+        config if config is None or isinstance(config, (str, Path)) else "the given config",
+    )
+    if protocols and not without_labels:
+        metrics = get_protocol_metrics(protocols, cfg)
+        cfg["evaluate"] = {**cfg.get("evaluate", {}), "metrics": metrics}
+    if frames:
+        cfg["data"] = _data_of_frames(model, cfg, frames, without_labels)
+        cfg = load_config(cfg, {k: v for k, v in (options or {}).items() if k.startswith("data.")})
     datasets = LazyDatasets(parse_section(cfg, "data"))
     start = None if run is None else read_start(run.state or checkpoint.load(run.checkpoint))
     if without_labels:
@@ -105,12 +129,7 @@ def score(
             rows = [] if rank else score_without_labels(model, cfg, datasets, start)
         _warn_of_other_framing(model, datasets)
         return rows
-    if protocols:
-        cfg["evaluate"] = {
-            **cfg.get("evaluate", {}),
-            "metrics": get_protocol_metrics(protocols, cfg),
-        }
-    selection = run.checkpoint.stem if run is not None else str(ref)
+    selection = run.checkpoint.stem if run is not None else name
     cache_dir = None if landmarks is None else Path(landmarks)
     with leave_together():
         rows = evaluate(
@@ -125,6 +144,39 @@ def score(
     if not rank:
         _warn_of_other_framing(model, datasets)
     return rows
+
+
+def _copy_model(module: torch.nn.Module) -> Model:
+    """Return a copy of a loaded model, which may be compiled or wrapped for several devices."""
+    model = next((each for each in module.modules() if isinstance(each, Model)), None)
+    if model is None or (model.package is None and model.run_config is None):
+        raise ConfigError(
+            f"this {type(module).__name__} does not say how it was trained. Give a run, or a "
+            "trained model from zoo.load."
+        )
+    return deepcopy(model)
+
+
+def _data_of_frames(
+    model: Model, cfg: Mapping[str, Any], root: str, without_labels: bool
+) -> dict[str, Any]:
+    """Return the ``data`` section that scores a model on a prepared set, a video or a folder."""
+    data = dict(cfg.get("data", {}))
+    size = model.preprocess.image_size if model.preprocess else cfg.get("image_size")
+    frames = {"type": "datasets/frames", "root": root, "image_size": size}
+    if model.preprocess and not is_prepared(root):
+        frames["fit"] = model.preprocess.to_record().get("fit", "stretch")
+    if without_labels:
+        return {"test": frames}
+    metrics = parse_section(cfg, "evaluate").metrics.values()
+    if any(metric["type"] in KEYPOINT_METRICS for metric in metrics):
+        frames |= {"labelled_only": True, "pair": "same"}
+    splits: dict[str, Any] = {"fit": None, "val": None, "test": frames}
+    if any(metric.fits for metric in build_metrics(cfg).values()):
+        splits |= {"fit": {**frames, "half": "first"}, "test": {**frames, "half": "second"}}
+    if "frame_dataset" in (data.get("test") or {}):  # clips, as for a forecast
+        splits["test"] = {**data["test"], "frame_dataset": splits["test"]}
+    return {**data, **splits, "optional": []}
 
 
 def _warn_of_other_framing(model: Model, datasets: LazyDatasets) -> None:

@@ -13,7 +13,7 @@ from scipy.stats import spearmanr
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
-from registry.evaluation.results_table import RIDGE_KEY
+from registry.evaluation.results_table import RIDGE_KEY, align_columns, format_notes
 from registry.io.folders import replace_outputs
 from zoo.catalog.overview import describe_best_baseline
 from zoo.formatting import format_number, to_json
@@ -208,6 +208,37 @@ def describe_best_baselines(results: Sequence[Result]) -> list[str]:
     return lines
 
 
+def summarize_comparison(
+    results: Sequence[Result], agreement: Sequence[Mapping[str, Any]], width: int | None
+) -> list[str]:
+    """Return the main tables of a comparison as lines, with their baselines, notes and units."""
+    lines = []
+    for title, rows in comparison_tables(results, agreement).items():
+        if title == "All":
+            lines += [*align_columns(rows, width), ""]
+            lines += describe_best_baselines(results)
+            lines += format_notes(collect_notes(results))
+            lines += _describe_units(results)
+        elif title in ("Choosing without labels", "Failed"):
+            lines += [title, *align_columns(rows, width), ""]
+    return lines
+
+
+def _describe_units(runs: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return the scores with their units, by whether lower or higher is better."""
+    rows = [row for run in runs for key in ("scores", "label_free") for row in run.get(key, ())]
+    lines = []
+    for direction, higher in (("lower", False), ("higher", True)):
+        names = dict.fromkeys(
+            f"{row['protocol']} ({row['unit']})" if row["unit"] else row["protocol"]
+            for row in rows
+            if row["higher_is_better"] == higher
+        )
+        if names:
+            lines.append(f"{direction} is better: {', '.join(names)}")
+    return [*lines, ""] if lines else []
+
+
 def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> dict[str, Any]:
     """Write ``compare.json``, ``compare.md`` and ``compare.html``.
 
@@ -224,7 +255,9 @@ def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> di
         write_png(images[name], plot)
     replace_outputs(out, "compare", images.values())
     images |= {r["name"]: out / r["panel"] for r in results if r.get("panel")}
-    title = f"{len(results)} runs of {minutes:g} minutes"
+    title = f"{len(results)} runs"
+    if all(result.get("timed", True) for result in results):
+        title += f" of {minutes:g} minutes"
     write_tables(out / "compare", title, comparison_tables(results, agreement), notes, images)
     write_text(out / "compare.json", json.dumps(to_json(document), indent=2))
     return document

@@ -91,7 +91,7 @@ def train_recipe(
             if not is_finished:
                 provenance.update_record(work_dir, command="train", recipe=None)
                 pixel_run = find_init_dirs(cfg, work_dir.parent)[pixels]
-                _assemble(deepcopy(cfg), pixel_run, work_dir, name)
+                _assemble(deepcopy(dict(cfg)), pixel_run, work_dir, name)
                 provenance.update_record(work_dir, recipe=cfg)
             return _score(work_dir)
 

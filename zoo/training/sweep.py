@@ -1,4 +1,4 @@
-"""Train several configs for the same time on the same data, and compare what they learned."""
+"""The runs of a comparison: their names, their lengths, and their training."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ import itertools
 import json
 import re
 import shutil
+from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from components.hooks.stopwatch import TimingFinished
-from registry.config.files import config_name
+from registry.config.files import config_name, read_config
+from registry.config.loaded import ConfigRef, get_load_record, source_file
 from registry.config.loader import load_config
 from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
@@ -23,25 +25,31 @@ from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError, RunError
 from registry.io import provenance
-from registry.io.folders import claim_folder
+from registry.io.folders import lock_file_of
+from registry.io.locks import exclusive_lock
 from registry.io.run_record import is_current_run
-from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
 from registry.training.trial.dry_run import dry_run
 from registry.training.trial.preflight import config_to_start
+from registry.type_aliases import PathLike
+from registry.typecheck import to_plain
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.models.runs import training_seconds
 from zoo.reports.html_pages import write_text
-from zoo.reports.result_tables import write_comparison
 from zoo.training.initial_weights import initial_weights
-from zoo.training.process_pool import run_in_processes
 
 # Before a run, its speed is measured for this fraction of its time budget, up to a limit.
 CALIBRATION_FRACTION = 0.05
 MAX_CALIBRATION_S = 30.0
 PANELS_PER_RUN = 4
+RECORDS_PER_RUN = 50
+CHECKPOINT_INTERVAL_S = 60
+STEPS_KEY = "train.iterations"
+SEED_KEY = "train.seed"
+# A comparison chooses these settings, unless the user has.
+SCHEDULE_KEYS = ("iterations", "log_every", "panels_every", "checkpoint_every", "evaluate_every")
 MAIN_STAGE = "run"  # folder of the main training stage, next to those of the configs in train.init
 
 
@@ -55,15 +63,21 @@ class SweepRun:
         config, options, data: the arguments of :func:`registry.config.loader.load_config`.
         folder: holds plan.json, result.json and a work directory per training stage.
         seconds: its time budget for training.
+        group_folders: those of all runs of its group, which get the same length.
+        cfg: its resolved config, after :func:`resolve_runs`.
+        given: the keys of the schedule that the user has set, such as ``train.iterations``.
     """
 
     name: str
     group: str
-    config: str
+    config: ConfigRef
     options: Mapping[str, Any]
-    data: str | None
+    data: PathLike | None
     folder: Path
     seconds: float
+    group_folders: Sequence[Path] = ()
+    cfg: dict[str, Any] | None = None
+    given: Sequence[str] = ()
 
     def is_finished(self) -> bool:
         """Return whether the run has been scored; one that failed is tried again."""
@@ -72,7 +86,7 @@ class SweepRun:
 
     def load_config(self) -> dict[str, Any]:
         """Return its resolved config."""
-        return load_config(self.config, self.options, data=self.data)
+        return self.cfg or load_config(self.config, self.options, data=self.data)
 
 
 def parse_grid(pairs: Sequence[str]) -> dict[str, list[Any]]:
@@ -101,99 +115,104 @@ def parse_grid(pairs: Sequence[str]) -> dict[str, list[Any]]:
 
 
 def plan_runs(
-    configs: Sequence[str],
+    configs: Sequence[ConfigRef],
     out: Path,
     minutes: float,
-    grid: Sequence[str] = (),
+    grid: Mapping[str, Any] | Sequence[str] = (),
     seeds: int = 1,
-    data: str | None = None,
+    data: PathLike | None = None,
+    options: Mapping[str, Any] | None = None,
 ) -> list[SweepRun]:
     """Return the runs of every config with every combination of values and every seed."""
-    values = parse_grid(grid)
+    values = _list_choices(grid)
+    shared = to_plain(options or {})
+    if repeated := sorted(values.keys() & shared):
+        raise ConfigError(f"--grid and --cfg-options both set {repeated[0]}. Leave one out.")
     runs = []
     # seeds come last, so that every group has a run early
-    for seed, config, combination in itertools.product(
-        range(seeds), configs, itertools.product(*values.values())
+    for offset, (title, config), combination in itertools.product(
+        range(seeds), zip(_name_configs(configs), configs), itertools.product(*values.values())
     ):
-        options = dict(zip(values, combination))
-        labels = [f"{key.rpartition('.')[2]}={value}" for key, value in options.items()]
-        group = re.sub(r"[^\w.=+-]+", "_", " ".join([config_name(config), *labels]))
-        name = f"{group}_seed={seed}" if seeds > 1 else group
-        settings = {**options, "train.seed": seed} if seeds > 1 else options
-        run = SweepRun(name, group, str(config), settings, data, out / name, 60 * minutes)
-        runs.append(run)
+        chosen = dict(zip(values, combination))
+        labels = [f"{key.rpartition('.')[2]}={value}" for key, value in chosen.items()]
+        name = group = re.sub(r"[^\w.=+-]+", "_", " ".join([title, *labels]))
+        settings = {**shared, **chosen}
+        first_seed = settings.get(SEED_KEY, 0)
+        if seeds > 1 and isinstance(first_seed, int):
+            settings[SEED_KEY] = first_seed + offset
+            name = f"{group}_seed={settings[SEED_KEY]}"
+        runs.append(SweepRun(name, group, config, settings, data, out / name, 60 * minutes))
+    if not runs:
+        raise ConfigError("there is nothing to compare. Give a config, and values for each key.")
     if len({run.name for run in runs}) < len(runs):
         raise ConfigError("two runs would have the same name. Name each config and value once.")
     return runs
 
 
-def compare(
-    configs: Sequence[str],
-    out: str | Path,
-    *,
-    minutes: float = 10.0,
-    sets: Sequence[str] = (),
-    seeds: int = 1,
-    data: str | None = None,
-    launcher: str = "none",
-) -> dict[str, Any] | None:
-    """Train every combination for the same time, one on each GPU or CPU core, and compare them.
+def _list_choices(grid: Mapping[str, Any] | Sequence[str]) -> dict[str, Sequence[Any]]:
+    if not isinstance(grid, Mapping):
+        grid = parse_grid([grid] if isinstance(grid, str) else grid)
+    return {
+        key: values if isinstance(values, (list, tuple)) else [values]
+        for key, values in to_plain(grid).items()
+    }
 
-    The time per iteration is measured before a run; ``train.iterations`` follows from it, and the
-    learning-rate schedule is scaled to match. Configs in ``train.init`` are trained first, within
-    the same budget, which is divided in proportion to the stages' configured lengths. Repeating
-    the call keeps finished runs and resumes interrupted ones.
 
-    Args:
-        configs: names or files.
-        out: gets a folder per run, and compare.json, compare.md, compare.html.
-        minutes: training time of each run, including its ``train.init`` stages but not start-up
-            and evaluation.
-        sets: ``key=a,b,c``: values to combine, see :func:`parse_grid`.
-        seeds: runs of each combination.
-        data: another config, whose data are used for all.
-        launcher: none, pytorch (torchrun), slurm or mpi; its processes share the runs, and the
-            last one to finish compares them.
+def _source_of(config: ConfigRef) -> str:
+    return str(config if isinstance(config, (str, Path)) else source_file(config) or "config")
 
-    Returns:
-        The content of compare.json, see :func:`write_comparison`; None while other processes are
-        still training.
+
+def _name_configs(configs: Sequence[ConfigRef]) -> list[str]:
+    """Return a name for each config; those that were loaded from one file are numbered."""
+    names = [config_name(_source_of(config)) for config in configs]
+    counts = Counter(names)
+    return [
+        name if counts[name] == 1 or isinstance(config, (str, Path)) else f"{name}_{number}"
+        for number, (name, config) in enumerate(zip(names, configs), 1)
+    ]
+
+
+def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
+    """Return planned runs with their configs loaded, after a trial step for each group.
 
     Raises:
-        ConfigError: a config is wrong, or the folder holds other runs; nothing has been trained.
-        Interrupted: Ctrl-C; the same call resumes.
+        ConfigError: a config is wrong; the message names its group.
     """
-    out = Path(out)
-    if not minutes > 0 or seeds < 1:
-        raise ConfigError("a comparison needs --minutes above 0 and --seeds of at least 1.")
-    rank, world_size = init_independent_ranks(launcher)
-    runs = plan_runs(configs, out, minutes, sets, seeds, data)
-    groups = {run.group: run for run in runs}
-    for run in groups.values():
+    configs = []
+    given: dict[str, set[str]] = {}  # by source: a grid may also hold a config's own value
+    last_of_group = {run.group: run for run in runs}
+    for run in runs:
         try:
             cfg = run.load_config()
-            if not run.is_finished():
+            if run is last_of_group[run.group] and not run.is_finished():
                 dry_run(config_to_start(cfg))
         except ConfigError as error:
             raise ConfigError(f"{run.group}: {error}") from error
-    with claim_folder(out, rank=rank):
-        for run in runs:
-            _check_resumable(run)
-        for run in runs[rank::world_size]:
-            _discard_outdated_scores(run)
-        if world_size == 1:
-            run_in_processes(_run_sequentially, runs)
-        else:
-            _run_sequentially(runs[rank::world_size])
-        files = [run.folder / "result.json" for run in runs]
-        if not all(map(Path.is_file, files)):
-            return None
-        return write_comparison(
-            [json.loads(file.read_text("utf-8")) for file in files], out, minutes
+        configs.append(dict(cfg))
+        given.setdefault(_source_of(run.config), set()).update(_find_given(cfg, run.options))
+    return [
+        replace(
+            run,
+            config=_source_of(run.config),
+            group_folders=[each.folder for each in runs if each.group == run.group],
+            cfg=cfg,
+            given=sorted(given[_source_of(run.config)]),
         )
+        for run, cfg in zip(runs, configs)
+    ]
 
 
-def _check_resumable(run: SweepRun) -> None:
+def _find_given(cfg: Mapping[str, Any], options: Mapping[str, Any]) -> set[str]:
+    """Return the keys of the schedule that options, variables or a program have set."""
+    keys = set(options)
+    if record := get_load_record(cfg):
+        written = read_config(record.file, {}).get("train", {})
+        keys |= {f"train.{key}" for key, value in cfg["train"].items() if value != written.get(key)}
+        keys |= set(record.options)
+    return {key for key in keys if key.rpartition("train.")[2] in SCHEDULE_KEYS}
+
+
+def check_resumable(run: SweepRun) -> None:
     """Check that a run's folder is empty, or was made with the same settings.
 
     Raises:
@@ -207,8 +226,17 @@ def _check_resumable(run: SweepRun) -> None:
     cfg = run.load_config()
     is_current = is_current_run(work_dir)
     changed = config_difference(previous["config"], cfg, whole_run=True, is_current=is_current)
-    if previous["seconds"] != run.seconds:
+    was_timed = STEPS_KEY not in previous.get("given", ())
+    if was_timed and previous["seconds"] != run.seconds:
         changed = "--minutes"
+    if was_timed == (STEPS_KEY in run.given):
+        if "given" in previous:
+            changed = STEPS_KEY
+        else:
+            write_line(
+                f"{run.folder} keeps the length that an earlier release gave it, whatever "
+                f"{STEPS_KEY} says. To train it anew, give another --out."
+            )
     if "paces" not in previous:  # the format of earlier releases
         changed = "version of keypoint-zoo"
     if changed:
@@ -225,7 +253,7 @@ def _check_resumable(run: SweepRun) -> None:
         provenance.check_unchanged(work_dir, inputs, "Move it away, or give another --out.")
 
 
-def _discard_outdated_scores(run: SweepRun) -> None:
+def discard_outdated_scores(run: SweepRun) -> None:
     """Have a run scored again if its metrics or the data that they use have changed."""
     if not (plan_file := run.folder / "plan.json").is_file():
         return
@@ -235,7 +263,8 @@ def _discard_outdated_scores(run: SweepRun) -> None:
         write_text(plan_file, json.dumps({**plan, "config": cfg}, indent=2))
 
 
-def _run_sequentially(runs: Sequence[SweepRun]) -> None:
+def run_sequentially(runs: Sequence[SweepRun]) -> None:
+    """Train and score those runs that are not finished."""
     for number, run in enumerate(runs, 1):
         if not run.is_finished():
             write_line(f"run {number} of {len(runs)}: {run.name}")
@@ -248,22 +277,18 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
     result: dict[str, Any] = {"name": run.name, "group": run.group, "options": run.options}
     result |= {"config": run.config, "folder": f"{run.folder.name}/{MAIN_STAGE}"}
     try:
-        cfg = run.load_config()
-        step_times = _get_step_times(run, cfg)
-        full_seconds = sum(
-            step_times[name] * stage["train"]["iterations"]
-            for name, stage in _collect_stages(cfg).items()
-        )
-        cfg = _scale_iterations(cfg, MAIN_STAGE, run.seconds / full_seconds, step_times)
+        plan = _get_plan(run)
+        cfg = _apply_plan(run.load_config(), plan, _find_scale(run.load_config(), plan))
+        result["timed"] = STEPS_KEY not in plan.get("given", ())
         work_dir = run.folder / MAIN_STAGE
         job = train_and_evaluate(
-            cfg, work_dir, resume="auto", find_weights=initial_weights, source=run.config
+            cfg, work_dir, resume="auto", find_weights=initial_weights, source=str(run.config)
         )
         label_free = score_without_labels(job.evaluated(), cfg, job.datasets, job._start)
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")
         return {**result, "failed": str(error)}
-    seconds = sum(training_seconds(run.folder / name) for name in step_times)
+    seconds = sum(training_seconds(run.folder / name) for name in _collect_stages(cfg))
     panels = sorted((work_dir / "panels").glob("*.png"))
     return {
         **result,
@@ -284,36 +309,69 @@ def _collect_stages(cfg: Mapping[str, Any], name: str = MAIN_STAGE) -> dict[str,
     return stages
 
 
-def _scale_iterations(
-    cfg: Mapping[str, Any], name: str, factor: float, step_times: Mapping[str, float]
+def _is_given(plan: Mapping[str, Any], stage: str, key: str) -> bool:
+    if stage == MAIN_STAGE:
+        return key in plan.get("given", ())
+    return any(each.endswith(f"origins.{stage}.{key}") for each in plan.get("given", ()))
+
+
+def _find_scale(cfg: Mapping[str, Any], plan: Mapping[str, Any]) -> float:
+    """Return the factor by which the stages without a given length fill the time together."""
+    if STEPS_KEY in plan.get("given", ()):
+        return 1.0
+    full_seconds = sum(
+        plan["paces"][name] * stage["train"]["iterations"]
+        for name, stage in _collect_stages(cfg).items()
+        if not _is_given(plan, name, STEPS_KEY)
+    )
+    return float(plan["seconds"] / full_seconds)
+
+
+def _apply_plan(
+    cfg: Mapping[str, Any], plan: Mapping[str, Any], scale: float, name: str = MAIN_STAGE
 ) -> dict[str, Any]:
-    """Return a config whose iterations, and those of its init configs, are scaled by ``factor``."""
-    iterations = max(round(cfg["train"]["iterations"] * factor), 1)
+    """Return a config and its init configs with the schedule of a comparison."""
+    iterations = cfg["train"]["iterations"]
+    if not _is_given(plan, name, STEPS_KEY):
+        iterations = max(round(iterations * scale), 1)
     schedule = {
-        "iterations": iterations,
-        "log_every": max(iterations // 50, 1),
-        "panels_every": max(iterations // PANELS_PER_RUN, 1),
-        "checkpoint_every": max(min(round(60 / step_times[name]), iterations), 1),
-        "evaluate_every": 0,
+        STEPS_KEY: iterations,
+        "train.log_every": max(iterations // RECORDS_PER_RUN, 1),
+        "train.panels_every": max(iterations // PANELS_PER_RUN, 1),
+        "train.evaluate_every": 0,
     }
-    scaled = load_config(cfg, {f"train.{key}": value for key, value in schedule.items()})
+    if step_time := plan["paces"].get(name):
+        interval = round(CHECKPOINT_INTERVAL_S / step_time)
+        schedule["train.checkpoint_every"] = max(min(interval, iterations), 1)
+    options = {key: value for key, value in schedule.items() if not _is_given(plan, name, key)}
+    scaled = load_config(cfg, options)
     for init_name, init_cfg in cfg.get("origins", {}).items():
-        scaled["origins"][init_name] = _scale_iterations(init_cfg, init_name, factor, step_times)
+        scaled["origins"][init_name] = _apply_plan(init_cfg, plan, scale, init_name)
     return scaled
 
 
-def _get_step_times(run: SweepRun, cfg: Mapping[str, Any]) -> dict[str, float]:
-    """Return the seconds per iteration of each stage, measured once and stored in plan.json."""
-    plan_file = run.folder / "plan.json"
-    if plan_file.is_file():
-        return dict(json.loads(plan_file.read_text("utf-8"))["paces"])
-    write_status("measuring the time of an iteration ...")
-    step_times = {
-        name: _measure_step_time(stage, run) for name, stage in _collect_stages(cfg).items()
-    }
-    plan = {"paces": step_times, "seconds": run.seconds, "config": cfg}
-    write_text(plan_file, json.dumps(plan, indent=2))
-    return step_times
+def _get_plan(run: SweepRun) -> dict[str, Any]:
+    """Return a run's plan.json, whose seconds per iteration are measured once for its group."""
+    if plan := _read_first_plan([run.folder]):
+        return plan
+    cfg = run.load_config()
+    paces = {}
+    if STEPS_KEY not in run.given and not _read_first_plan(run.group_folders):
+        write_status("measuring the time of an iteration ...")
+        paces = {name: _measure_step_time(each, run) for name, each in _collect_stages(cfg).items()}
+    plan = {"paces": paces, "seconds": run.seconds, "given": run.given}
+    # Several processes may have measured at once; the first to get here decides.
+    with exclusive_lock(lock_file_of(run.folder.parent / f"{run.group}.plan")):
+        plan = {**(_read_first_plan(run.group_folders) or plan), "config": cfg}
+        write_text(run.folder / "plan.json", json.dumps(plan, indent=2))
+    return plan
+
+
+def _read_first_plan(folders: Sequence[Path]) -> dict[str, Any] | None:
+    for folder in folders:
+        if (file := folder / "plan.json").is_file():
+            return dict(json.loads(file.read_text("utf-8")))
+    return None
 
 
 def _measure_step_time(cfg: Mapping[str, Any], run: SweepRun) -> float:

@@ -182,4 +182,4 @@ def test_a_file_to_evaluate_on(mine):
 def test_a_wrong_name():
     with pytest.raises(ConfigError) as caught:
         load_config("factorized_puppets", data="imm_pupets")
-    assert str(caught.value) == "there is no config 'imm_pupets'. Did you mean 'imm_puppets'?"
+    assert str(caught.value).endswith("no config 'imm_pupets'. Did you mean 'imm_puppets'?")

@@ -224,9 +224,9 @@ def test_a_model_with_a_pose_prior_is_not_offered_for_animation(tmp_path):
     assert "keypoint-zoo animate" not in job.summary
 
 
-def test_a_resolved_config_needs_a_folder(tmp_path):
-    with pytest.raises(ConfigError, match="a resolved config has no name"):
-        registry.train(load_config(write_config(tmp_path)))
+def test_a_config_without_a_file_needs_a_folder(tmp_path):
+    with pytest.raises(ConfigError, match="so it has no name"):
+        registry.train(dict(load_config(write_config(tmp_path))))
 
 
 # resuming
@@ -241,7 +241,7 @@ def test_an_interrupted_run_has_its_curve_and_says_how_to_resume(tmp_path, monke
     last = tmp_path / "work/last.pth"
     assert caught.value.checkpoint == last
     assert str(caught.value) == (
-        f"Stopped; {last} is complete. To resume, repeat the call with resume='auto'."
+        f"Stopped; {last} is complete. To resume, repeat the call with resume=True."
     )
     assert (tmp_path / "work/curve.png").is_file()
     assert checkpoint.load(last)["iteration"] == 5

@@ -263,7 +263,7 @@ def test_command(tmp_path, capsys):
         ([found], "--labels FILE"),
         (["--labels", labels], "takes a file"),
         ([found, "--labels", labels, "--without-labels"], "alone"),
-        (["fomm-puppets", "--labels", labels], "keypoint-zoo predict"),
+        (["fomm-puppets", "--labels", labels], "the result of predict"),
         ([found, "--labels", labels, "--sigmas", "1", "2"], "head, side, tail"),
         ([found, "--labels", labels, "--sigmas", "0"], "positive"),
         ([other, "--labels", labels], "names no frame"),

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import json
 import re
+from pathlib import Path
 
+import numpy as np
 import pytest
 
+import zoo
+from registry import load_config
 from registry.errors import ConfigError
 from registry.training.runner import Interrupted
-from tests.support.runs import CONFIG, write_config
+from tests.support.runs import CONFIG, SHORTEST, write_config
 from zoo.cli import main
 from zoo.reports.result_tables import comparison_tables, label_free_agreement, plot_settings
 from zoo.training import sweep
+from zoo.training.compare import CompareResult
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -84,7 +89,8 @@ def test_the_terminal_has_the_strongest_baseline_and_the_warnings(monkeypatch, c
         result["scores"][0]["baselines"] |= {"start": start, "tracking": None}
     results[1]["scores"][0]["warnings"].append("few labels")
     results[2]["scores"][0]["extra"] = {"with ridge": 0.1, "start with ridge": 0.5}
-    monkeypatch.setattr(sweep, "compare", lambda *_, **__: {"runs": results, "without_labels": []})
+    comparison = CompareResult(Path("out"), 10, results, [])
+    monkeypatch.setattr("zoo.training.compare.compare", lambda *_, **__: comparison)
     assert main(["compare", "a", "b", "c"]) == 0
     assert (
         "strongest baseline for error of a, b: 0.8 (start)\n"
@@ -93,9 +99,37 @@ def test_the_terminal_has_the_strongest_baseline_and_the_warnings(monkeypatch, c
     ) in capsys.readouterr().out
 
 
-def test_a_folder_as_data_is_told_which_setting_takes_it(tmp_path):
-    with pytest.raises(ConfigError, match=r"is a folder\. Give the folder as data\.train\.root"):
-        sweep.compare(["imm_photos"], tmp_path / "out", data=str(tmp_path))
+def read_settings(comparison, *keys):
+    files = (folder / "config.json" for folder in comparison.work_dirs.values())
+    return [tuple(json.loads(file.read_text())["train"][key] for key in keys) for file in files]
+
+
+@pytest.mark.slow
+def test_given_settings_are_kept(tmp_path):
+    config = write_config(tmp_path, text=SHORTEST)  # it has two steps
+    grid = {"train.iterations": np.arange(2, 4)}
+    found = zoo.compare(config, grid=grid, options={"train.log_every": 7}, out=tmp_path / "a")
+    assert read_settings(found, "iterations", "log_every") == [(2, 7), (3, 7)]
+    assert "tiny_iterations=3" in repr(found)
+    assert "of 10 minutes" not in Path(found, "compare.md").read_text()
+
+    edited = load_config(config)
+    edited["train"]["iterations"] = 1
+    found = zoo.compare([edited, load_config(config, {"train.iterations": 3})], out=tmp_path / "b")
+    assert read_settings(found, "iterations") == [(1,), (3,)]
+
+
+@pytest.mark.slow
+def test_all_seeds_get_the_same_length_under_a_changing_load(tmp_path, monkeypatch):
+    step_times = iter([20, 30, 60])
+    monkeypatch.setattr(sweep, "_measure_step_time", lambda *_: next(step_times))
+    config = write_config(tmp_path, text=SHORTEST)
+    arguments = {"minutes": np.float32(1), "out": tmp_path / "out"}
+    for seeds in np.arange(2, 4):
+        found = zoo.compare(config, options={"train.seed": 5}, seeds=seeds, **arguments)
+    assert read_settings(found, "iterations", "seed") == [(3, 5), (3, 6), (3, 7)]
+    with pytest.raises(ConfigError, match=r"a different train\.iterations"):
+        zoo.compare(config, options={"train.seed": 5, "train.iterations": 2}, seeds=2, **arguments)
 
 
 def test_tables_put_the_best_first_and_name_what_failed():

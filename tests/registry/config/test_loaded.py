@@ -1,0 +1,45 @@
+"""A loaded config in the hands of a program."""
+
+from __future__ import annotations
+
+import copy
+import json
+from pathlib import Path
+
+import numpy as np
+import pytest
+import torch
+import yaml
+from mmengine.config import Config
+
+from registry import load_config
+
+
+@pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, load_config])
+def test_a_changed_variable_reaches_its_uses_and_other_edits_stay(duplicate):
+    cfg = duplicate(load_config("thewlis_photos", {"train.seed": 4}))
+    cfg.update(num_landmarks=np.int64(10), width=16)
+    cfg["model"]["encoder"]["width"] = 8
+    del cfg["losses"]["diversity"]
+    cfg = load_config(cfg, {"image_size": 32})
+    assert cfg["model"]["encoder"]["num_landmarks"] == 10
+    assert cfg["model"]["encoder"]["width"] == 8
+    assert cfg["data"]["train"]["image_size"] == 32
+    assert (cfg["train"]["seed"], list(cfg["losses"])) == (4, ["alignment"])
+
+
+def test_paths_and_arrays_are_plain_values():
+    plain = {"data.train.root": "a", "width": 8, "train.lr": 0.01, "train.betas": [0.5, 0.9]}
+    values = Path("a"), np.int32(8), np.float32(0.01), np.array([0.5, 0.9])
+    cfg = load_config("thewlis_photos", dict(zip(plain, values)))
+    cfg["train"]["seed"] = torch.tensor(2)
+    expected = load_config("thewlis_photos", plain | {"train.seed": 2})
+    assert json.loads(json.dumps(load_config(cfg))) == expected
+
+
+def test_it_is_stored_like_a_dict(tmp_path):
+    cfg = load_config("thewlis_photos")
+    assert yaml.safe_dump(cfg) == yaml.dump(cfg) == yaml.dump(dict(cfg))
+    assert Config(cfg).to_dict() == cfg
+    torch.save({"config": cfg}, tmp_path / "own.pth")
+    assert torch.load(tmp_path / "own.pth", weights_only=True) == {"config": cfg}

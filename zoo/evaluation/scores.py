@@ -1,0 +1,143 @@
+"""Score whatever is given: a model, predicted keypoints, or another program's images."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from registry.config.loaded import ConfigRef
+from registry.evaluation.results_table import align_columns, format_notes, format_results
+from registry.type_aliases import PathLike
+from zoo.errors import UsageError
+
+if TYPE_CHECKING:  # each kind of scoring imports only what it needs, after the checks
+    import torch
+
+    from zoo.evaluation.instance_frames import Poses
+    from zoo.models.model import Model
+
+RESULT_SUFFIXES = (".csv", ".npz", ".h5", ".slp", ".nwb")
+VALUE_FORMATS = {"": "{:.4f}", "px": "{:.2f} px"}  # by unit
+
+
+class Scores(list[dict[str, Any]]):
+    """The rows of a ``metrics.json``, which show themselves as a table.
+
+    Each has a ``protocol``, a ``value`` and its ``unit``. Those of a model also have an
+    ``interval`` and ``baselines``, and those of predicted keypoints a ``definition``.
+    """
+
+    def format(self, width: int | None = None) -> str:
+        """Return the table and its notes; a model's is continued below beyond this width."""
+        if not self:
+            return "no scores"
+        if "baselines" in self[0]:
+            return format_results(self, width)
+        cells = [["metric", "value", "n", "definition"]]
+        for row in self:
+            value = VALUE_FORMATS.get(row["unit"], "{}").format(row["value"])
+            cells.append([row["metric"], value, str(row["n"]), row["definition"]])
+        notes = format_notes(self[0]["warnings"])
+        return "\n".join([*align_columns(cells), *self[0]["left_out"], *notes])
+
+    def __repr__(self) -> str:
+        return self.format()
+
+
+def evaluate(
+    ref: PathLike | Model | Poses | ConfigRef,
+    data: PathLike | None = None,
+    *,
+    config: ConfigRef | None = None,
+    options: Mapping[str, Any] | None = None,
+    without_labels: bool = False,
+    protocol: str | Sequence[str] = (),
+    landmark_cache: PathLike | None = None,
+    labels: Poses | None = None,
+    sigmas: float | Sequence[float] | None = None,
+    predictions: PathLike | None = None,
+    device: str | torch.device | None = None,
+    launcher: str = "none",
+) -> Scores:
+    """Score a model beside its baselines, or predicted keypoints against labels.
+
+    Args:
+        ref: a run, anything else that :func:`zoo.load` takes, or a loaded model, which is left
+            unchanged. With ``labels``, it is `Tracks` or a file of them, and with ``predictions``
+            a config.
+        data: a prepared set with labels, or a config whose data are used. With ``without_labels``,
+            any prepared set, video or folder of images. By default, the config's own.
+        config: has the data and the metrics, and must describe the model; by default its own.
+        options: dotted key -> value, applied to the config.
+        without_labels: compute label-free scores, which also work on training images.
+        protocol: score as other configs do: ``imm_bbc``, ``imm_bbc:accuracy`` or ``all``.
+        landmark_cache: a folder for each image's landmarks, for other metrics or to resume.
+        labels: the true keypoints, in any format; see ``score_instances``.
+        sigmas: the tolerances of OKS, with ``labels``: one for all keypoints, or one for each.
+        predictions: a folder of images that another program has generated. The first call writes
+            that program's inputs there, and returns no scores.
+        device: where the model runs; by default, a GPU if one works.
+        launcher: none, pytorch, slurm or mpi. Only the first process gets the scores.
+
+    Raises:
+        ConfigError: the config is of another model, or its data are missing.
+        ValueError: arguments exclude each other, or keypoints do not match their labels.
+        ZooError: the model does not exist.
+
+    Example:
+        >>> zoo.evaluate(run, "clip.mp4", without_labels=True)  # doctest: +SKIP
+        >>> zoo.evaluate(tracks, labels="labels.csv")[0]["value"]  # doctest: +SKIP
+    """
+    scored: Any = ref
+    is_for_model = any((config, data, without_labels, protocol, landmark_cache))
+    if labels is not None:
+        if is_for_model or predictions or options:
+            raise UsageError("--labels takes predicted keypoints, with --sigmas alone.")
+        return _score_keypoints(scored, labels, sigmas)
+    if sigmas is not None or _is_keypoints(ref):
+        raise UsageError("To score predicted keypoints, give their labels: --labels FILE.")
+    if predictions and is_for_model:
+        raise UsageError("--predictions takes a config, with --cfg-options alone.")
+    if landmark_cache and without_labels:
+        raise UsageError("--landmark-cache is for keypoint metrics, not --without-labels.")
+    from registry.io.checkpoint import keep_rng_state
+    from registry.runtime.device import use_device
+    from zoo.evaluation.evaluate import score
+    from zoo.evaluation.external_frames import score_frames
+
+    with use_device(None if device is None else str(device)), keep_rng_state():
+        if predictions:
+            return Scores(score_frames(scored, Path(predictions), options))
+        rows = score(
+            scored,
+            config,
+            data=data,
+            options=options,
+            without_labels=without_labels,
+            protocols=[protocol] if isinstance(protocol, str) else protocol,
+            landmarks=Path(landmark_cache) if landmark_cache else None,
+            launcher=launcher,
+        )
+    return Scores(rows)
+
+
+def _is_keypoints(ref: Any) -> bool:
+    if isinstance(ref, (str, os.PathLike)):
+        return Path(ref).suffix.lower() in RESULT_SUFFIXES and Path(ref).is_file()
+    return hasattr(ref, "xy") or hasattr(ref, "shape")
+
+
+def _score_keypoints(ref: Any, labels: Poses, sigmas: float | Sequence[float] | None) -> Scores:
+    if isinstance(ref, (str, os.PathLike)):
+        if not Path(ref).exists() or Path(ref, "config.json").exists():
+            raise UsageError(
+                f"'{os.fspath(ref)}' is not a file of predicted keypoints. With --labels, give the "
+                "result of predict, such as NAME_landmarks.csv."
+            )
+    elif not _is_keypoints(ref):
+        raise UsageError(f"With labels, give the result of predict, not a {type(ref).__name__}.")
+    from zoo.evaluation.instance_scores import score_instances
+
+    return Scores(score_instances(ref, labels, sigmas=sigmas))

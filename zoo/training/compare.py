@@ -1,0 +1,132 @@
+"""Compare configs and their settings: plan the runs, train them, and report."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from numbers import Integral
+from pathlib import Path
+from typing import Any
+
+import torch
+
+from registry.config.loaded import ConfigRef
+from registry.errors import ConfigError
+from registry.io.folders import claim_folder
+from registry.runtime.distributed import init_independent_ranks
+from registry.type_aliases import PathLike
+from zoo.reports.result_tables import summarize_comparison, write_comparison
+from zoo.training import sweep
+from zoo.training.process_pool import run_in_processes
+from zoo.training.train import experiment_context
+
+
+@dataclass(frozen=True)
+class CompareResult:
+    """A finished comparison, which shows itself as a table and stands for its folder.
+
+    Attributes:
+        out: has compare.html, compare.md, compare.json and a folder for each run.
+        minutes: the time for each run that has no given number of steps.
+        runs: the ``name``, ``group``, ``options``, ``iterations``, ``scores`` and ``label_free``
+            scores of each. One that has ``failed`` gives the reason under that key.
+        without_labels: how well each label-free score ranks the runs.
+    """
+
+    out: Path
+    minutes: float
+    runs: list[dict[str, Any]]
+    without_labels: list[dict[str, Any]]
+
+    @property
+    def work_dirs(self) -> dict[str, Path]:
+        """The folder of each finished run by its name, which serves as a model."""
+        return {run["name"]: self.out / run["folder"] for run in self.runs if "failed" not in run}
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the content of compare.json."""
+        return {"minutes": self.minutes, "runs": self.runs, "without_labels": self.without_labels}
+
+    def format(self, width: int | None = None) -> str:
+        """Return the tables and their notes; beyond this width, a table is continued below."""
+        lines = summarize_comparison(self.runs, self.without_labels, width)
+        return "\n".join([*lines, f"{self.out}/compare.html: all scores, baselines and panels"])
+
+    def __repr__(self) -> str:
+        return self.format()
+
+    def __fspath__(self) -> str:
+        return os.fspath(self.out)
+
+
+def compare(
+    configs: ConfigRef | Sequence[ConfigRef],
+    data: PathLike | None = None,
+    *,
+    grid: Mapping[str, Any] | Sequence[str] | None = None,
+    options: Mapping[str, Any] | None = None,
+    seeds: int = 1,
+    minutes: float = 10.0,
+    out: PathLike = "work_dirs/compare",
+    parallel: bool = False,
+    device: str | torch.device | None = None,
+    precision: str | None = None,
+    launcher: str = "none",
+) -> CompareResult | None:
+    """Train configs with every combination of some settings, and compare their scores.
+
+    A run has ``train.iterations`` steps if you give that setting. Otherwise, their number follows
+    from ``minutes`` and a short speed test, and is the same for all seeds. The learning-rate
+    schedule is scaled to match. Repeating the call keeps finished runs and resumes the others.
+
+    Args:
+        configs: one or several, each as for :func:`zoo.train`.
+        data: for all runs, as for :func:`zoo.train`.
+        grid: dotted key -> the values to compare; or texts such as ``train.lr=1e-3,3e-4``.
+        options: dotted key -> its value in all runs.
+        seeds: the number of runs of each combination. They count up from 0, or from a given
+            ``train.seed``.
+        minutes: training time of each run, without start-up and scoring. The configs in
+            ``train.init`` share it, in proportion to their configured lengths.
+        out: the folder of the comparison.
+        parallel: train one run on each GPU or CPU core, as the command does. The new processes
+            lack the classes of a notebook, and a script needs ``if __name__ == "__main__":``.
+        device, precision: as for :func:`zoo.train`.
+        launcher: none, pytorch (torchrun), slurm or mpi; its processes share the runs.
+
+    Returns:
+        The comparison; None in a launcher's process if others are still training.
+
+    Raises:
+        ConfigError: a config is wrong, or the folder holds other runs; nothing has been trained.
+        KeyboardInterrupt: it was stopped, and the same call continues.
+
+    Example:
+        >>> zoo.compare("imm_photos", "photos", grid={"num_landmarks": [10, 30]})  # doctest: +SKIP
+    """
+    folder = Path(out).expanduser()
+    minutes = float(minutes)
+    if not minutes > 0 or not isinstance(seeds, Integral) or seeds < 1:
+        raise ConfigError("a comparison needs --minutes above 0 and --seeds of at least 1.")
+    if isinstance(configs, str) or not isinstance(configs, Sequence):
+        configs = [configs]
+    with experiment_context(device, precision, "Stopped. The same call continues."):
+        rank, world_size = init_independent_ranks(launcher)
+        planned = sweep.plan_runs(configs, folder, minutes, grid or {}, seeds, data, options)
+        runs = sweep.resolve_runs(planned)
+        with claim_folder(folder, rank=rank):
+            for run in runs:
+                sweep.check_resumable(run)
+            for run in runs[rank::world_size]:
+                sweep.discard_outdated_scores(run)
+            if parallel and world_size == 1:
+                run_in_processes(sweep.run_sequentially, runs)
+            else:
+                sweep.run_sequentially(runs[rank::world_size])
+            files = [run.folder / "result.json" for run in runs]
+            if not all(map(Path.is_file, files)):
+                return None
+            results = [json.loads(file.read_text("utf-8")) for file in files]
+            return CompareResult(folder, **write_comparison(results, folder, minutes))
