@@ -44,6 +44,7 @@ from zoo.catalog.entry import Entry as Entry  # noqa: E402
 from zoo.catalog.index import register_index as register_index  # noqa: E402
 from zoo.models.listing import list_entries as list  # noqa: E402
 from zoo.models.listing import names as names  # noqa: E402
+from zoo.package.schema import LIBRARY_VERSION as _LIBRARY_VERSION  # noqa: E402
 
 if TYPE_CHECKING:
     from registry.findings import KeypointZooWarning as KeypointZooWarning
@@ -51,7 +52,6 @@ if TYPE_CHECKING:
     from zoo.distillation.distill import distill as distill
     from zoo.evaluation.scores import evaluate as evaluate
     from zoo.fewshot.fit import fit as fit
-    from zoo.hub.upload import push as push
     from zoo.inference.live import LivePredictor as LivePredictor
     from zoo.inference.predict import predict as predict
     from zoo.inference.predict import predict_recordings as predict_recordings
@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from zoo.models.load import build as build
     from zoo.models.load import load as load
     from zoo.models.model import Model as Model
+    from zoo.models.publishing.publish import push as push
     from zoo.models.publishing.save import save as save
     from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
@@ -70,6 +71,8 @@ if TYPE_CHECKING:
     from zoo.training.compare import compare as compare
     from zoo.training.initial_weights import initial_weights as initial_weights
     from zoo.training.train import train as train
+
+__version__ = _LIBRARY_VERSION
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
@@ -92,7 +95,7 @@ _LAZY_IMPORTS = {
     "predict": "zoo.inference.predict",
     "predict_recordings": "zoo.inference.predict",
     "pull": "zoo.models.pull",
-    "push": "zoo.hub.upload",
+    "push": "zoo.models.publishing.publish",
     "save": "zoo.models.publishing.save",
     "train": "zoo.training.train",
     "use_precision": "registry.runtime.precision",

@@ -14,7 +14,7 @@ from tests.support.paths import ROOT
 from tests.support.readers.celeba import celeba
 from zoo.catalog import index
 from zoo.models.installed.matching import check_config
-from zoo.models.publishing.package_run import _find_overrides
+from zoo.models.publishing.run_history import _find_overrides
 
 RELEASED = json.loads(
     gzip.decompress((ROOT / "tests/compat/releases/0.7.0/configs.json.gz").read_bytes())

@@ -15,7 +15,7 @@ from registry.training.resume_checks import config_difference
 from registry.training.runner import train
 from registry.training.stages import untrained_init_configs
 from tests.support.paths import ROOT
-from zoo.models.publishing.package_run import _find_overrides
+from zoo.models.publishing.run_history import _find_overrides
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 

@@ -19,7 +19,7 @@ from registry import ROLES
 from registry.docstrings import get_docstring as docstring
 from registry.protocols import PROTOCOLS
 from zoo import cli
-from zoo.models.publishing.package_run import _describe_metric
+from zoo.models.publishing.run_history import _describe_metric
 found = {"optimize": sys.flags.optimize}
 for name in ROLES["metrics"].names():
     node = {"type": name, "normaliser": "image"}

@@ -31,7 +31,8 @@ def run(folder: str, write: bool) -> CommandResult:
     root = Path(folder.removeprefix("dir:"))
     if write and find_stale_folders(root.absolute()):  # else a backup might get the new card
         recover(root.absolute())
-    package = package_reader.open_package(root, weights=write, edited="README.md")
+    links = False if write else None  # the Hub's cache is not ours to change
+    package = package_reader.open_package(root, weights=write, links=links, edited="README.md")
     old_card = (package.root / "README.md").read_text("utf-8", "replace")
     text = model_card.render_card(
         package.config,

@@ -14,7 +14,6 @@ other package is written. `pull NAME --uninstall` removes the weights.
 from __future__ import annotations
 
 import argparse
-import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -102,38 +101,26 @@ def run(
     notice("importing torch ...", passing=True)
     import torch
 
-    from registry.config.loader import load_config
     from registry.runtime.device import use_device
-    from zoo.hub.upload import plan_push, push
-    from zoo.models.info import info
-    from zoo.models.publishing.package_run import package_run
-    from zoo.package.reader import open_package
+    from zoo.models.publishing.publish import publish_run
 
-    name, origin = None, f"run {work_dir.absolute()}{' (best.pth)' if best else ''}"
-    if install:
-        cfg = load_config(work_dir / "config.json")
-        if not isinstance(install, str):
-            install = installed.find_entry_for_run(cfg, work_dir).name
-        entry = installed.find_installable_entry(install)
-        installed.check_config(cfg, entry, origin)  # before scoring, which may take long
-        name = entry.name
-        metadata["name"] = metadata["name"] or name
-    with use_device(device), tempfile.TemporaryDirectory() as temporary:
-        folder = package_run(
+    with use_device(device):
+        result = publish_run(
             work_dir,
-            Path(temporary, "package") if install_only else out or work_dir / "package",
+            None if install_only else out or work_dir / "package",
+            repo,
             license_text=license_text.read_text(encoding="utf-8") if license_text else None,
             checkpoint_name="best.pth" if best else "last.pth",
             dtype=torch.float16 if half else None,
-            repo_id=repo,
-            overwrite=True,
             image=image,
+            install=install,
+            private=private,
+            tag=tag,
+            dry_run=dry_run,
+            announce=notice,
             **metadata,
         )
-        details = info(folder)
-        if name is not None:
-            root = installed.install(open_package(folder), name, origin, dry_run=dry_run)
-            folder = root if install_only else folder
+    folder, details = result.folder, result.details
     lines = format_table([(file, format_size(size)) for file, size in details.files.items()])
     document: dict[str, Any] = {"package": folder, "files": details.files}
     if details.backbones:
@@ -142,15 +129,11 @@ def run(
         lines.append(f"loading downloads {file} ({format_size(size)}); see --embed-backbone")
     if not install_only:
         lines.append(f"wrote {folder}, which is complete and loads")
-    if name is not None:
+    if (name := result.entry_name) is not None:
         unchanged = f"it fits '{name}'; nothing was installed"
         lines.append(unchanged if dry_run else installed.installed_message(name))
         document["installed"] = None if dry_run else name
-    if repo is None:
+    if (pushed := result.pushed) is None:
         return CommandResult(document, lines)
-    if dry_run:
-        pushed = plan_push(folder, repo, private=private, tag=tag)
-    else:
-        pushed = push(folder, repo, private=private, tag=tag, announce=notice)
     lines.append(f"{pushed.url}: nothing was sent" if dry_run else pushed.url)
     return CommandResult({**document, "push": pushed}, lines)

@@ -152,3 +152,12 @@ def list_hub(token: str | None = None) -> list[Entry]:
             )
             entries.append(entry)
     return entries
+
+
+def complete_repo_id(name: str, token: str | None) -> str:
+    """Return ``owner/name``, also for ``hf:owner/name`` and for a name in the user's account."""
+    name = name.removeprefix("hf:")
+    if not schema.is_repo_id(f"owner/{name}"):
+        return name
+    with translate_hub_errors(name, None, token):
+        return f"{hf.whoami(token)['name']}/{name}"

@@ -1,4 +1,4 @@
-"""Keeping what an owner has written into the card on the Hub when a package is pushed over it."""
+"""The card that a push sends: it names its repository, and keeps what its owner wrote there."""
 
 from __future__ import annotations
 
@@ -9,13 +9,26 @@ from typing import Any
 
 from zoo.hub.client import has_content
 from zoo.hub.lookup import read_remote_file
-from zoo.package.card_edits import keep_custom_keys, keep_notes, read_front_matter
+from zoo.package.card_edits import keep_custom_keys, keep_notes, read_front_matter, with_repo_id
 from zoo.package.reader import manifest_with_card
 from zoo.package.schema import get_license
 from zoo.package.strict_json import canonical_json
 
 CARD = "README.md"
 MANIFEST = "manifest.json"
+
+
+def address_card(content: Mapping[str, bytes], repo_id: str) -> dict[str, bytes]:
+    """Return the files of a package, with a card whose examples load it from this repository."""
+    card = with_repo_id(content[CARD].decode("utf-8", "surrogateescape"), repo_id)
+    return _with_card(content, card.encode("utf-8", "surrogateescape"))
+
+
+def _with_card(content: Mapping[str, bytes], card: bytes) -> dict[str, bytes]:
+    if card == content[CARD]:
+        return dict(content)
+    manifest = manifest_with_card(json.loads(content[MANIFEST]), card)
+    return {**content, CARD: card, MANIFEST: canonical_json(manifest)}
 
 
 def merge_remote_card(
@@ -46,11 +59,7 @@ def merge_remote_card(
     own_card = content[CARD].decode("utf-8", "replace")
     remote_card = remote.decode("utf-8", "replace")
     card = keep_notes(keep_custom_keys(own_card, remote_card, where), remote_card, where)
-    files = dict(content)
-    if card != own_card:
-        files[CARD] = card.encode()
-        manifest = manifest_with_card(json.loads(content[MANIFEST]), files[CARD])
-        files[MANIFEST] = canonical_json(manifest)
+    files = dict(content) if card == own_card else _with_card(content, card.encode())
 
     lines = []
     own_fields = read_front_matter(own_card)

@@ -28,7 +28,7 @@ from zoo.hub.client import (
     translate_hub_errors,
 )
 from zoo.hub.lookup import check_commit, get_repo_info
-from zoo.hub.remote_card import merge_remote_card
+from zoo.hub.remote_card import address_card, merge_remote_card
 from zoo.package.reader import Package, adopt_edited_card, check_publishable, open_package
 from zoo.package.strict_json import canonical_json
 
@@ -91,7 +91,8 @@ def plan_push(
     cache.check_names(repo_id, tag)
     package = open_package(source)
     check_publishable(package)
-    files, _ = _diff_files(_read_files(package), _BranchHead(repo_id, None, None))
+    content = address_card(_read_files(package), repo_id)
+    files, _ = _diff_files(content, _BranchHead(repo_id, None, None))
     visibility = "public" if private is False else "private"
     return PushResult(repo_id, "", f"{constants.ENDPOINT}/{repo_id}", files, visibility, True)
 
@@ -111,42 +112,14 @@ def push(
     token: str | None = None,
     announce: Callable[[str], None] | None = None,
 ) -> PushResult:
-    """Publish a package as one commit; what others publish in the meantime is not overwritten.
-
-    Publishing the same package again changes nothing, so after an interruption just repeat it.
-    Files of the repository that do not belong to a package are left alone. The card keeps the
-    keys that were added to it on the Hub, such as the terms of a gated model. It keeps its notes
-    too, unless the package has some.
-
-    Args:
-        source: folder of the package.
-        repo_id: ``owner/name``; created if missing.
-        private: visibility of a new repository, private by default; an existing repository must
-            have the visibility given here, if any.
-        branch: instead of main; created from main if missing.
-        tag: tag for the commit; must not exist yet.
-        create_pr: open a pull request instead.
-        parent: the commit that you started from, if not the current head.
-        message: first line of the commit message.
-        replace: False publishes only to a repository that is empty or has the same weights.
-        dry_run: only return what would be sent; the whole package, if the Hub cannot be reached.
-        token: instead of the stored one.
-        announce: called with one line, visibility and URL, before anything is sent; and with
-            further lines if the Hub cannot be reached, or if its card was edited.
-
-    Raises:
-        PublishRefusedError: the package cannot be published, or the Hub refuses it.
-        PublishConflictError: the repository has changed in the meantime, the tag exists, or
-            ``replace`` is False and it holds something else.
-        AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
-    """
+    """Upload the folder of a package; arguments and errors are those of :func:`zoo.push`."""
     cache.check_names(repo_id, branch)
     cache.check_names(repo_id, tag)
     if create_pr and tag:
         raise errors.PublishRefusedError("a pull request cannot have a tag. Leave out one of them.")
     package = open_package(source)
     check_publishable(package)
-    content = _read_files(package)
+    content = address_card(_read_files(package), repo_id)
     repo_url = f"{constants.ENDPOINT}/{repo_id}"
     new_prefix = "New "
     try:
@@ -209,7 +182,8 @@ def push(
                 with_retries(partial(create, exist_ok=True, token=token))
         operations: list[Any] = [hf.CommitOperationAdd(path, content[path]) for path in files]
         operations += [hf.CommitOperationDelete(path, is_folder=False) for path in deleted]
-        title = message or f"Publish {package.config['name']} ({package.digest[:8]})"
+        digest = hashlib.sha256(content["manifest.json"]).hexdigest()
+        title = message or f"Publish {package.config['name']} ({digest[:8]})"
         commit, url = _create_commit(head, operations, content, title, create_pr)
     if tag and not tagged_commit:
         try:

@@ -199,6 +199,7 @@ def load_package(
     with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
         model = _build_from_package(package, entry, overrides, num_elements)
     model.cache_dir = access.cache_dir
+    model._weights_file = package.root.absolute() / "model.safetensors"
     # a backbone's file also has layers that the model lacks, such as a classifier
     referenced = {key: pretrained[key] for key in model.state_dict() if key in pretrained}
     load_weights(
@@ -238,6 +239,7 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> M
     )
     model.keypoints["edges"] = [list(edge) for edge in model.limbs()]  # they may be learned
     model.ood_detector = load_ood_detector(run.checkpoint.parent / "usual.json")
+    model._weights_file = run.checkpoint.absolute()
     model.run_config = _with_overrides(run.config, overrides or {})
     _prepare_for_inference(model)
     return model

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import inspect
+import pkgutil
 from functools import cache
 from pathlib import Path
 from types import new_class
@@ -28,6 +30,9 @@ from zoo._compat.top_down import undeclared_members
 from zoo.catalog.entry import Entry
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages
 from zoo.package.reader import Package
+
+if TYPE_CHECKING:
+    from zoo.hub.upload import PushResult
 
 MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
 
@@ -81,6 +86,7 @@ class Model(nn.Module):
     task: ClassVar[str]
     frames: int
     _records_overrides: bool = False  # whether ``overrides`` is ours, and not the pipeline's
+    _weights_file: Path | None = None  # that it was loaded from; None if it was only built
 
     if TYPE_CHECKING:  # the other methods and the submodules depend on the pipeline
 
@@ -149,6 +155,39 @@ class Model(nn.Module):
             _warn_unless_crops(self, images, outputs)
         return outputs
 
+    def push_to_hub(
+        self,
+        repo_id: str,
+        *,
+        license: str | None = None,
+        private: bool | None = None,
+        token: str | None = None,
+        commit_message: str | None = None,
+        revision: str | None = None,
+        **options: Any,
+    ) -> PushResult:
+        """Publish the model as it is now, with a card; ``zoo.load("hf:owner/name")`` loads it.
+
+        Args:
+            repo_id: ``owner/name``, or a name in your own account; created if missing.
+            license: of the weights, such as ``apache-2.0``. By default it is that of the model's
+                package, or else ``unknown``.
+            private: False makes a new repository public.
+            token: instead of the stored one.
+            commit_message: its first line.
+            revision: the branch, instead of main.
+            **options: as for :func:`zoo.push`, such as ``tag``, ``create_pr`` and ``notes``.
+
+        Raises:
+            ZooError: the model cannot be published, or the Hub refuses it or does not respond.
+        """
+        push = pkgutil.resolve_name("zoo:push")  # bound late, since publishing builds on this class
+        options = {"message": commit_message, "branch": revision, **options}
+        result: PushResult = push(
+            self, repo_id, license=license, private=private, token=token, **options
+        )
+        return result
+
     @property
     def takes_crops(self) -> bool:
         """Whether its own methods, and an exported file, expect a crop around one animal."""
@@ -212,6 +251,8 @@ def _model_class(pipeline_class: type) -> type[Model]:
     }
     if not hasattr(pipeline_class, "predict"):
         attributes["predict"] = property()  # unreadable, so hasattr(model, "predict") is False
+    if hasattr(pipeline_class, "push_to_hub"):  # a user's own, as from the Hub's mixin
+        attributes["push_to_hub"] = inspect.getattr_static(pipeline_class, "push_to_hub")
     bases = (Model, pipeline_class)
     return new_class(pipeline_class.__name__, bases, exec_body=lambda body: body.update(attributes))
 

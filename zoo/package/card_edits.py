@@ -19,6 +19,18 @@ GENERATED_KEYS = (
     *("datasets", "base_model", "metrics", "model-index"),
 )
 LICENSE_DETAILS = {"license_name": r"\S+ licence", "license_link": "LICENSE"}  # generated values
+FOLDER_COMMENT = "  # the folder of this card; or its path"
+LOADED_LOCATION = re.compile(r'^model = zoo\.load\("(dir:\.|hf:[^"@]+)"\)', re.MULTILINE)
+
+
+def with_repo_id(card: str, repo_id: str) -> str:
+    """Return a card whose examples name this repository, instead of a folder or another one."""
+    match = LOADED_LOCATION.search(card)
+    if match is None:
+        return card
+    for example in ('zoo.load("{}"', 'zoo.verify("{}"', "keypoint-zoo predict {} "):
+        card = card.replace(example.format(match[1]), example.format(f"hf:{repo_id}"))
+    return card.replace(FOLDER_COMMENT, "")
 
 
 def read_front_matter(card: str, where: str = "README.md") -> dict[str, Any]:

@@ -37,6 +37,7 @@ REQUIRED_FILES = (
     "golden.safetensors",
 )
 FILE_PATTERNS = (*REQUIRED_FILES, "LICENSE", "manifest.json", "assets/*.png")
+DOWNLOAD_PATTERNS = (".gitattributes", ".cache/huggingface/*")  # which the Hub's client adds
 PICKLE_PATTERNS = ("*.bin", "*.pt", "*.pth", "*.pkl", "*.pickle", "*.ckpt", "*.tar")
 
 MAX_FILES = 64
@@ -105,7 +106,8 @@ def open_package(
         name: the entry's name in messages; default: that of the folder.
         weights: also read and check the weights.
         links: True for a snapshot in the Hub client's cache, whose files may be links to anywhere;
-            their digests verify the content. A folder allows links into it only. Default: no links.
+            their digests verify the content. A folder allows links into it only. By default, only
+            such a snapshot may have links.
         edited: a file that its owner has changed; it is not checked.
 
     Raises:
@@ -128,6 +130,8 @@ def _read_package(
 ) -> Package:
     where = f"'{name or root.absolute().name}'"  # absolute(), so that "dir:." has a name
     root = _resolve_folder(root)
+    if links is None:
+        links = _is_hub_snapshot(root)
     manifest_file = root / "manifest.json"
     if not manifest_file.is_file():
         _raise_missing_manifest(root, where)
@@ -181,6 +185,16 @@ def _read_package(
             f"but config.json states {declared['tensors']} with {declared['parameters']}."
         )
     return make_package(root, config, evaluation, manifest, digest, tensors, data, golden)
+
+
+def _is_hub_snapshot(root: Path) -> bool:
+    """Return whether a folder is one that ``huggingface_hub.snapshot_download`` returns."""
+    root = root.resolve()
+    repository = root.parent.parent
+    if root.parent.name != "snapshots" or not repository.name.startswith("models--"):
+        return False
+    # No digest vouches for an edited card, so its link must not lead to any other file.
+    return (root / "README.md").resolve().parent in (root, (repository / "blobs").resolve())
 
 
 def _read_edited_card(file: Path, manifest: Mapping[str, Any]) -> bytes | None:
@@ -326,6 +340,8 @@ def check_publishable(package: Package) -> None:
     name = f"'{package.config['name']}'"
     for file in sorted(package.root.rglob("*")):
         path = file.relative_to(package.root).as_posix()
+        if any(fnmatchcase(path, pattern) for pattern in DOWNLOAD_PATTERNS):
+            continue
         if path not in package.manifest["files"] and path != "manifest.json" and file.is_file():
             raise PublishRefusedError(f"{name}: '{path}' is not part of the package. Remove it.")
     card = (package.root / "README.md").read_text("utf-8", "replace")

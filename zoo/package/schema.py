@@ -269,6 +269,11 @@ def check_name(name: str, where: str) -> None:
         )
 
 
+def to_entry_name(text: str) -> str:
+    """Return the name of a repository or a folder in the spelling of entries."""
+    return text.rpartition("/")[2].replace("_", "-").lower()
+
+
 _REPO_NAME_PART = r"\w(?:[\w.-]{0,94}\w)?"
 _REPO_ID_PATTERN = re.compile(rf"(?!.*(?:--|\.\.)){_REPO_NAME_PART}/{_REPO_NAME_PART}", re.ASCII)
 

@@ -115,8 +115,6 @@ def test_what_needs_a_package_says_how_to_make_one(run):
                 f"'{ref}' is a run, not a package. Make a package: keypoint-zoo publish {run} "
                 "--license L. Only zoo.load, predict, evaluate, animate and export accept runs."
             )
-    with pytest.raises(NotAPackageError, match="is the folder of a training run, not a package"):
-        zoo.push(run, "lab/tiny")
 
 
 def test_a_checkpoint_alone_imports_nothing(run, cfg, tmp_path, monkeypatch):

@@ -31,7 +31,7 @@ from zoo.cli.output import format_size
 from zoo.errors import PublishRefusedError
 from zoo.evaluation.evaluate import score
 from zoo.models.load import load
-from zoo.models.publishing import package_run
+from zoo.models.publishing import package_run, run_history
 from zoo.package import schema
 from zoo.package.reader import open_package
 
@@ -211,7 +211,7 @@ def test_nothing_of_this_machine_is_in_it(finished, package):
 
 def test_places_of_someones_files_are_left_out():
     value = {"type": "datasets/frames", "root": "/data/mine", "clips": ["a\\b", 3, "left_hip"]}
-    assert package_run._redact_paths(value) == {
+    assert run_history._redact_paths(value) == {
         "type": "datasets/frames",
         "root": "PATH",
         "clips": ["PATH", 3, "left_hip"],
@@ -234,9 +234,9 @@ def test_the_preview_is_three_frames_and_small(finished, tmp_path):
 def test_previews_of_photographs_are_not_published_unasked(finished, tmp_path):
     cfg = load_config(finished / "config.json")
     cfg["data"]["test"]["type"] = "datasets/frames"
-    assert package_run._make_preview(finished, None, cfg) == {}
+    assert run_history._make_preview(finished, None, cfg) == {}
     Image.new("RGB", (30, 20), (255, 0, 0)).save(tmp_path / "red.png")
-    actual = package_run._make_preview(finished, tmp_path / "red.png", cfg)
+    actual = run_history._make_preview(finished, tmp_path / "red.png", cfg)
     with Image.open(io.BytesIO(actual["preview.png"])) as image:
         assert image.size == (30, 20)
         assert image.convert("RGB").getpixel((5, 5)) == (255, 0, 0)
@@ -381,7 +381,7 @@ def test_what_is_refused(finished, package, tmp_path):
 
 def test_the_command_asks_only_for_paths_that_are_not_published():
     overrides = {"model.width": 8, "data.test.root": "PATH", "train.seed": 1, "losses.a.w": "PATH"}
-    assert package_run._evaluate_command("hf:me/mine", Path("a.py"), overrides) == (
+    assert run_history._evaluate_command("hf:me/mine", Path("a.py"), overrides) == (
         "keypoint-zoo evaluate hf:me/mine --cfg-options data.test.root=PATH"
     )
 

@@ -2,51 +2,28 @@
 
 from __future__ import annotations
 
-import io
-import json
-import math
-import shlex
-import subprocess
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Mapping
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
 import torch
-from PIL import Image
 from torch import nn
 
-from components.data.media.synthetic import NOTE, png_metadata
-from registry._compat.corrected_recipes import config_of_model
-from registry.build import resolve
-from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
-from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
 from registry.data import out_of_distribution
-from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint, provenance
-from registry.io.run_record import read_framing, read_run_record
+from registry.io.run_record import read_framing
 from registry.io.start_weights import read_start
-from registry.roles import ROLES
 from registry.runtime import shell
-from registry.training.initial_weights import CREDITS_KEY
 from registry.training.work_dir import load_pipeline
-from zoo.catalog import index
-from zoo.catalog.index_file import ZOO_DIR
-from zoo.models.metadata import find_local_modules
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
-from zoo.models.runs import describe_fit, training_seconds
+from zoo.models.publishing.run_history import Scores, read_history, read_scores
 from zoo.package import schema
 from zoo.package import writer as package_writer
-
-DERIVED_KEYS = ("origins.", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
-MAX_PREVIEW_BYTES = 100_000
-COPIED_RESULT_KEYS = ("protocol", "metric", "unit", "value", "n", "crop", "higher_is_better")
-SYNTHETIC_DATASETS = ("datasets/puppets", "datasets/standin")  # their images are free to publish
 
 
 def package_run(
@@ -99,13 +76,9 @@ def package_run(
             "Finish the run first: keypoint-zoo train "
             + shell.join([str(work_dir / "config.json"), "--work-dir", str(work_dir), "--resume"])
         )
-    name = name or (repo_id or work_dir.resolve().name).split("/")[-1].replace("_", "-")
+    name = name or schema.to_entry_name(repo_id or work_dir.resolve().name)
     schema.check_name(name, "name")
     saved = checkpoint.load(checkpoint_file)
-    record = read_run_record(saved, work_dir)
-    entries = index.all_entries()
-    names = (n.replace("_", "-") for n in (name, record.config or "", work_dir.resolve().name))
-    entry = next(filter(None, map(entries.get, names)), None)
     if metrics and not Path(metrics).is_file():
         raise ConfigError(
             f"there are no scores '{metrics}'. Write them: keypoint-zoo evaluate "
@@ -119,71 +92,38 @@ def package_run(
         for key, value in state.items():
             if value.is_floating_point() and key not in referenced:
                 value.copy_(value.to(dtype))
-    rows, date = _get_scores(
+    scores = _get_scores(
         model,
         cfg,
         checkpoint_file,
         metrics,
         dtype is not None or checkpoint_file != last_checkpoint,
     )
-    config = entry.config if entry is not None else None
-    overrides = _find_overrides(cfg, config) if config is not None else None
-    dataset = entry.dataset if entry is not None else ""
-    test_data = _describe_dataset(cfg, "test", overrides, dataset)
-    train_data = _describe_dataset(
-        cfg, "train" if cfg.get("data", {}).get("train") else "prior", overrides, dataset
+    history = read_history(
+        model,
+        cfg,
+        checkpoint_file,
+        saved,
+        name=name,
+        repo_id=repo_id,
+        scores=scores,
+        metrics=metrics,
+        image=image,
+        hardware=hardware,
+        commit=commit,
     )
-    command = _evaluate_command(f"hf:{repo_id}" if repo_id else name, config, overrides)
-    common_fields = {
-        "library": schema.LIBRARY_VERSION,
-        "command": command,
-        "date": f"{date:%Y-%m-%d}",
-    }
-    common_fields["task"] = model.task
-    try:
-        evaluation = [
-            {**common_fields, **_to_evaluation_row(row, *_get_metric_and_data(row, cfg, test_data))}
-            for row in rows
-        ]
-    except (KeyError, TypeError, AttributeError) as error:
-        raise ConfigError(
-            f"{metrics or work_dir / 'metrics.json'} does not hold the rows of a metrics.json "
-            f"({error!r}). Write them again: keypoint-zoo evaluate "
-            f"{shell.quote(str(work_dir))} --json FILE."
-        ) from error
-    bases = {Path(source).name for source in init_sources(cfg)}  # without the author's folders
-    training = {
-        "dataset": train_data["id"],
-        "split": train_data["split"],
-        "steps": int(saved.get("iteration", 0)),
-        "selection": checkpoint_file.stem,
-        "seed": cfg["train"].get("seed", 0),
-        "hardware": hardware or ", then ".join(record.hardware) or "not recorded",
-        "release": record.release,
-        "config_name": record.config,
-        "inferred": _redact_paths(record.inferred),
-        "finders": list(record.finders),
-        "mask_supervision": ", ".join(record.mask_supervision) or None,
-        "seconds": round(seconds) if (seconds := training_seconds(work_dir)) else None,
-        "config": config.name if config is not None else None,
-        "overrides": overrides,
-        "base": ", ".join(sorted(bases)) or None,
-        "modules": find_local_modules(model, cfg) or None,
-        "commit": commit or _library_commit(),
-        **describe_fit(work_dir),
-    }
     return save_module.save(
         model,
         dest,
         name=name,
         cfg=cfg,
         framing=read_framing(cfg, saved, work_dir),
-        evaluation=evaluation,
-        training={key: value for key, value in training.items() if value not in (None, {}, [])},
+        evaluation=history.evaluation,
+        training=history.training,
         ood_detector=out_of_distribution.load_ood_detector(work_dir / "usual.json"),
         dtype=dtype,
         embed_backbone=embed_backbone,
-        images=_make_preview(work_dir, image, cfg),
+        images=history.images,
         repo_id=repo_id,
         overwrite=overwrite,
         **save_options,
@@ -196,7 +136,7 @@ def _get_scores(
     checkpoint_file: Path,
     metrics: str | Path | None,
     weights_changed: bool,
-) -> tuple[Sequence[Mapping[str, Any]], datetime]:
+) -> Scores:
     """Return the rows of a metrics.json of these weights, and when they were measured.
 
     With ``weights_changed``, the run's metrics.json is of other weights, so they are evaluated.
@@ -206,207 +146,10 @@ def _get_scores(
         start = read_start(checkpoint.load(checkpoint_file))
         rows = evaluate(model, cfg, selection=checkpoint_file.stem, start=start)
         return rows, datetime.now(timezone.utc)
-    if not file.is_file():
-        return (), datetime.now(timezone.utc)
-    if metrics is None and provenance.has_stale_scores(checkpoint_file.parent):
+    if metrics is None and file.is_file() and provenance.has_stale_scores(checkpoint_file.parent):
         raise ConfigError(
             f"{file} is of other weights than {checkpoint_file}. Run "
             f"keypoint-zoo evaluate {shell.quote(str(checkpoint_file))} --json FILE, then give "
             "--metrics FILE."
         )
-    modified = datetime.fromtimestamp(file.stat().st_mtime, timezone.utc)
-    try:
-        return json.loads(file.read_text("utf-8")), modified
-    except ValueError as error:
-        raise ConfigError(
-            f"{file} is not valid JSON: {error}. Write it again with keypoint-zoo evaluate."
-        ) from error
-
-
-def _get_metric_and_data(
-    row: Mapping[str, Any], cfg: Mapping[str, Any], test_data: Mapping[str, Any]
-) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
-    """Return the metric of a row, and id and split of its data, which may differ from the run's.
-
-    Args:
-        row: a row of metrics.json; older ones do not state their data.
-        cfg: the run's resolved config.
-        test_data: id and split of the run's own test data.
-    """
-    source = row.get("of")
-    if source is None:
-        return cfg["evaluate"]["metrics"][row["protocol"]], test_data
-    test_cfg = cfg.get("data", {}).get("test") or {}
-    test_cfg = test_cfg.get("frame_dataset", test_cfg)
-    dataset_type, split = source["data"]["type"], source["data"].get("split")
-    if (test_cfg.get("type"), test_cfg.get("split")) == (dataset_type, split):
-        return source["metric"], test_data
-    return source["metric"], {"id": dataset_type.split("/")[-1], "split": split}
-
-
-def _to_evaluation_row(
-    row: Mapping[str, Any], metric: Any, data: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Turn a row of metrics.json into a row of evaluation.json."""
-    baselines = {
-        key: value if _is_finite(value) else None for key, value in row["baselines"].items()
-    }
-    return {
-        **{key: row[key] for key in COPIED_RESULT_KEYS},
-        "dataset": {"id": data["id"], "name": data["id"], "split": data["split"]},
-        "definition": _describe_metric(metric, row.get("extra", {})),
-        "interval": row["interval"] if all(map(_is_finite, row["interval"])) else None,
-        "baselines": baselines,
-        "origin": "ours",
-        **{key: row[key] for key in ("definition", "command") if key in row},  # written by `fit`
-    }
-
-
-def _is_finite(value: Any) -> bool:
-    return isinstance(value, (int, float)) and math.isfinite(value)
-
-
-def _describe_metric(metric: Mapping[str, Any], extra: Mapping[str, float]) -> str:
-    """Return the first sentence of the metric's docstring, its arguments, and what was fitted."""
-    doc = get_docstring(resolve(metric["type"], "evaluate.metrics"))
-    parts = [" ".join(doc.split("\n\n")[0].replace("``", "").split())]
-    arguments = {key: value for key, value in metric.items() if key != "type"}
-    if arguments:
-        parts.append(
-            ", ".join(f"{key} {_redact_paths(value)}" for key, value in arguments.items()) + "."
-        )
-    if "frames fitted on" in extra:
-        parts.append(f"Fitted on {extra['frames fitted on']:.0f} annotated frames.")
-    return " ".join(parts)
-
-
-def _evaluate_command(name: str, config: Path | None, overrides: Mapping[str, Any] | None) -> str:
-    """Return the command that scores the published model, which knows its config and overrides.
-
-    Only overrides with local paths, which are not published, must be given again.
-    """
-    arguments = [
-        "keypoint-zoo",
-        "evaluate",
-        *([name] if config else ["CONFIG", "--checkpoint", name]),
-    ]
-    relevant = {
-        k: v for k, v in (overrides or {}).items() if not k.startswith(("train.", "losses."))
-    }
-    redacted = {key: value for key, value in relevant.items() if '"PATH"' in json.dumps(value)}
-    options = [f"{k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in redacted.items()]
-    return shlex.join([*arguments, *(["--cfg-options", *options] if options else [])])
-
-
-def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
-    """Return the differences from the entry's config, as options that lead to this config."""
-    config = config_of_model(config, cfg["model"])
-    base = {k: v for k, v in load_config(config).items() if not isinstance(v, dict)}
-    variables = {key: cfg[key] for key, value in base.items() if cfg.get(key, value) != value}
-    expected = dict(flatten(load_config(config, variables)))
-    actual = dict(flatten(cfg))
-    keys = [
-        key
-        for key in {**expected, **actual}
-        if actual.get(key) != expected.get(key) and not key.startswith(DERIVED_KEYS)
-    ]
-    options = {key: actual.get(key) for key in keys}
-    added = [key for key in keys if _is_new_part(key, expected)]
-    removed = [
-        key
-        for key in keys
-        if key not in actual
-        and (
-            key.startswith("losses.")
-            or (key.startswith("model.") and not _is_new_part(key, actual))
-        )
-    ]
-    # an option can replace a section, but not add a part, or remove a loss or an argument
-    for section in ("model", "losses", "train"):
-        if any(key.startswith(f"{section}.") for key in (*added, *removed)):
-            options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
-            options[section] = cfg[section]
-    return {**variables, **_redact_paths(options)}
-
-
-def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
-    parent = key[: key.rfind(".") + 1]
-    return not any(other.startswith(parent) for other in expected)
-
-
-def _redact_paths(value: Any) -> Any:
-    """Return a value with local file paths replaced by PATH."""
-    if isinstance(value, (list, tuple)):
-        return [_redact_paths(item) for item in value]
-    if isinstance(value, Mapping):
-        return {key: _redact_paths(item) for key, item in value.items()}
-    text = value if isinstance(value, str) and value.split("/")[0] not in ROLES else ""
-    return "PATH" if "/" in text or "\\" in text else value
-
-
-def _describe_dataset(
-    cfg: Mapping[str, Any], section: str, overrides: Mapping[str, Any] | None, dataset: str
-) -> dict[str, Any]:
-    """Return name and split of a dataset: the entry's name, unless its type is overridden."""
-    node = cfg.get("data", {}).get(section) or {}
-    frames = node.get("frame_dataset", node)
-    overridden = any(
-        f"data.{section}.{key}" in (overrides or {}) for key in ("type", "frame_dataset.type")
-    )
-    name = (
-        dataset
-        if dataset and node and not overridden
-        else frames.get("type", "none").split("/")[-1]
-    )
-    return {"id": name, "split": frames.get("split")}
-
-
-def _library_commit() -> str | None:
-    """Return the commit of the checkout that this library is in, if any."""
-    root, options = ZOO_DIR.parent, ["--always", "--dirty", "--abbrev=40", "--exclude=*"]
-    with suppress(OSError, subprocess.CalledProcessError):  # no git, or another user's checkout
-        if (root / ".git").exists():
-            command = ["git", "-C", str(root), "describe", *options]
-            result = subprocess.run(command, capture_output=True, text=True, check=True)
-            return result.stdout.strip()
-    return None
-
-
-def _make_preview(
-    work_dir: Path, preview: str | Path | None, cfg: Mapping[str, Any]
-) -> dict[str, bytes]:
-    """Return the card's preview image, file name -> PNG."""
-    data = cfg.get("data", {})
-    test = data.get("test") or data.get("train") or {}
-    candidates: list[str | Path] = [preview] if preview is not None else []
-    if preview is None and test.get("frame_dataset", test).get("type") in SYNTHETIC_DATASETS:
-        if (work_dir / "held_out.gif").is_file():
-            return {"preview.png": _encode_png(_stack_frames(work_dir / "held_out.gif"))}
-        candidates += sorted((work_dir / "panels").glob("*.png"))[-1:]
-    for file in candidates:
-        with Image.open(file) as image:
-            return {"preview.png": _encode_png(image.convert("RGB"))}
-    return {}
-
-
-def _stack_frames(animation: Path, count: int = 3) -> Image.Image:
-    """Return some evenly spaced frames of an animation, stacked vertically."""
-    with Image.open(animation) as gif:
-        length = getattr(gif, "n_frames", 1)
-        strip = Image.new("RGB", (gif.width, gif.height * count))
-        strip.info["Comment"] = gif.info.get("comment", b"").decode()
-        for row in range(count):
-            gif.seek(row * (length - 1) // max(count - 1, 1))
-            strip.paste(gif.convert("RGB"), (0, row * gif.height))
-    return strip
-
-
-def _encode_png(image: Image.Image) -> bytes:
-    """Return a PNG, shrunk to at most ``MAX_PREVIEW_BYTES`` bytes; a synthetic one stays marked."""
-    metadata = png_metadata() if image.info.get("Comment") == NOTE else None
-    while True:
-        buffer = io.BytesIO()
-        image.quantize(256).save(buffer, "PNG", optimize=True, pnginfo=metadata)
-        if len(buffer.getvalue()) <= MAX_PREVIEW_BYTES:
-            return buffer.getvalue()
-        image = image.resize((image.width * 4 // 5, image.height * 4 // 5), Image.Resampling.BOX)
+    return read_scores(file)

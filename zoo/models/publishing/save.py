@@ -19,6 +19,7 @@ from registry.build import is_component
 from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
 from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import unwrap_model
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models.architecture import build_architecture, get_architecture
@@ -34,6 +35,7 @@ from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.publishing import model_card
 from zoo.models.publishing.backbones import find_references
+from zoo.models.publishing.origin import inherit_history
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
@@ -63,6 +65,9 @@ def save(
     framing: Mapping[str, Any] | None = None,
 ) -> Path:
     """Write a model as a package, atomically, and load it back before returning.
+
+    A model from :func:`load` keeps the credits and notes of its package or run. While its weights
+    are unchanged, it also keeps the facts of its training, and its scores unless it is rounded.
 
     Args:
         model: a pipeline; one from :func:`load` knows its config.
@@ -96,6 +101,9 @@ def save(
         IntegrityError: the saved package computes different outputs; nothing was written.
         FileExistsError: ``dest`` exists.
     """
+    model = unwrap_model(model)
+    if not isinstance(model, nn.Module):
+        raise TypeError(f"a {type(model).__name__} is not a model. Give what zoo.load returns.")
     dest = Path(dest).absolute()
     schema.check_name(name, "name")
     schema.check_license(license, license_text is not None, f"'{name}'")
@@ -119,6 +127,7 @@ def save(
         rebuilt, preprocess, Preprocess.from_record(preprocess)
     )
     _check_rebuilt(model, state, golden, name)
+    history = inherit_history(model, state, name, repo_id)
     preprocess = without_local_finder(preprocess)
     parts = [{**architecture["args"], "type": architecture["type"]}, preprocess.get("finder")]
     config = {
@@ -137,6 +146,7 @@ def save(
         **({"backbones": [asdict(reference) for reference in references]} if references else {}),
         "training": {
             **_describe_backbones(model, cfg),
+            **history.training,
             **(training or {}),
             "library": schema.LIBRARY_VERSION,
         },
@@ -144,7 +154,10 @@ def save(
     ood_detector = ood_detector or getattr(model, "ood_detector", None)
     if ood_detector is not None:
         config["usual"] = asdict(ood_detector)
-    files = _document_files(config, evaluation, images or {}, dest, license, notes, repo_id)
+    evaluation = evaluation or history.evaluation
+    images = history.images if images is None else images
+    notes = notes or model_card.get_user_notes(_read_card(dest)) or history.notes
+    files = _document_files(config, evaluation, images, dest, license, notes, repo_id)
     metadata = {"config_sha256": hashlib.sha256(files["config.json"]).hexdigest()}
     files["model.safetensors"] = to_bytes(stored, metadata)
     files["golden.safetensors"] = to_bytes(golden, {"tolerance": str(TOLERANCE)})
@@ -192,16 +205,13 @@ def _document_files(
     notes: str,
     repo_id: str | None,
 ) -> dict[str, bytes]:
-    """Return the JSON files, the card and its images; without notes, those in ``dest`` stay."""
+    """Return the JSON files, the card and its images; custom keys of a card in ``dest`` stay."""
     evaluation_json = {
         "format_version": schema.FORMAT_VERSION,
         "results": [dict(row) for row in evaluation],
     }
     schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{config['name']}'")
     assets = {f"assets/{file}": data for file, data in images.items()}
-    old_file = dest / "README.md"
-    old_card = old_file.read_text("utf-8", "replace") if old_file.is_file() else ""
-    notes = notes or model_card.get_user_notes(old_card)
     card = model_card.render_card(
         config,
         evaluation_json,
@@ -214,9 +224,14 @@ def _document_files(
     return {
         "config.json": strict_json.pretty_json(config),
         "evaluation.json": strict_json.pretty_json(evaluation_json),
-        "README.md": keep_custom_keys(card, old_card).encode(),
+        "README.md": keep_custom_keys(card, _read_card(dest)).encode(),
         **assets,
     }
+
+
+def _read_card(folder: Path) -> str:
+    file = folder / "README.md"
+    return file.read_text("utf-8", "replace") if file.is_file() else ""
 
 
 def _check_rebuilt(

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries
 from zoo.errors import PublishRefusedError
 from zoo.models.publishing.model_card.backbones import (
@@ -32,6 +33,7 @@ from zoo.package.card_edits import NOTES_BEGIN, NOTES_END
 from zoo.package.card_edits import get_user_notes as get_user_notes
 from zoo.package.schema import check_evaluation, check_license
 
+CREDIT_KEYS = ("paper", "data_licence")
 INTEGRITY_SECTION = """\
 `manifest.json` lists size and sha256 of every other file; its own sha256 identifies the package. \
 Loading checks all files, that the weights belong to this `config.json`, and that every tensor \
@@ -83,11 +85,7 @@ def render_card(
         raise PublishRefusedError(
             f"the notes contain {NOTES_BEGIN} or {NOTES_END}. Remove these lines."
         )
-    entries, config_name = (
-        all_entries(),
-        str(config["training"].get("config") or "").removesuffix(".py"),
-    )
-    entry = entries.get(name)
+    entry = all_entries().get(name)
     entry_folder = entry.folder if entry is not None else None
     reference = f"hf:{repo_id}" if repo_id else "dir:."
     if (
@@ -96,9 +94,8 @@ def render_card(
         and folder.resolve() == entry_folder.resolve()
     ):
         reference = name
-    entry = entry or entries.get(config_name.replace("_", "-"))
-    keys = ("summary", "paper", "data_licence")
-    about = {key: getattr(entry, key, "") or "" for key in keys}
+    entry = _find_entry(name, config["training"])
+    about = dict.fromkeys(CREDIT_KEYS, "") | find_credits(name, config["training"])
     weights_terms = escape(license_fields.get("license_name") or license)
     weights_terms += ", see `LICENSE`." if license == "other" else "."
     data_terms = (
@@ -108,7 +105,7 @@ def render_card(
     sections = [
         f"# {escape(name)}",
         *(render_image(file) for file in images),
-        escape(summary or about["summary"]),
+        escape(summary or (entry.summary if entry else "")),
         render_description(config),
         "## Use\n\n" + render_usage(config, reference),
         "<!-- The text between the next two lines is kept when this card is generated again. -->",
@@ -125,6 +122,20 @@ def render_card(
         sections.append(f"## Citation\n\nPlease cite the method:\n\n> {escape(about['paper'])}")
     body = "\n\n".join(section for section in sections if section)
     return f"---\n{render_front_matter(config, results, license_fields)}---\n\n{body}\n"
+
+
+def find_credits(name: str, training: Mapping[str, Any]) -> dict[str, str]:
+    """Return those `CREDIT_KEYS` that a package's ``training`` states, or else its entry."""
+    entry = _find_entry(name, training)
+    values = {key: training.get(key) or getattr(entry, key, "") for key in CREDIT_KEYS}
+    return {key: str(value) for key, value in values.items() if value}
+
+
+def _find_entry(name: str, training: Mapping[str, Any]) -> Entry | None:
+    """Return the entry of a package's name, or else that of its config."""
+    entries = all_entries()
+    config_name = str(training.get("config") or "").removesuffix(".py")
+    return entries.get(name) or entries.get(config_name.replace("_", "-"))
 
 
 def get_repo_id(text: str) -> str | None:

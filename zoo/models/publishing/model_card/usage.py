@@ -18,6 +18,7 @@ from zoo.models.publishing.model_card.markdown import (
     single_line,
 )
 from zoo.package.backbones import get_references
+from zoo.package.card_edits import FOLDER_COMMENT
 
 USAGE_EXAMPLES = {  # by task, or by pipeline if the task's example does not fit it
     "keypoint-detection": """\
@@ -89,7 +90,7 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
         f"{inline_code(ref.revision)}, and checks its sha256, {inline_code(ref.sha256)}."
         for ref in get_references(config)
     )
-    comment = "  # the folder of this card; or its path" if reference == "dir:." else ""
+    comment = FOLDER_COMMENT if reference == "dir:." else ""
     example = f"```python\n{imports}\n\nmodel = zoo.load({quoted}){comment}\n{code}```"
     return _render_crop_advice(config, reference) + example + plugins + downloads
 

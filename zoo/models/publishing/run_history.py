@@ -1,0 +1,343 @@
+"""Reading what a package says about its run: how it was trained, its scores and a preview."""
+
+from __future__ import annotations
+
+import io
+import json
+import math
+import shlex
+import subprocess
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from pathlib import Path
+from typing import Any
+
+from PIL import Image
+from torch import nn
+
+from components.data.media.synthetic import NOTE, png_metadata
+from registry._compat.corrected_recipes import config_of_model
+from registry.build import resolve
+from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
+from registry.config.init_from import flatten, init_sources
+from registry.config.loader import load_config
+from registry.docstrings import get_docstring
+from registry.errors import ConfigError
+from registry.io import provenance
+from registry.io.run_record import read_run_record
+from registry.roles import ROLES
+from registry.runtime import shell
+from registry.training.initial_weights import CREDITS_KEY
+from zoo.catalog import index
+from zoo.catalog.index_file import ZOO_DIR
+from zoo.models.metadata import find_local_modules
+from zoo.models.runs import describe_fit, training_seconds
+from zoo.package import schema
+
+DERIVED_KEYS = ("origins.", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
+MAX_PREVIEW_BYTES = 100_000
+COPIED_RESULT_KEYS = ("protocol", "metric", "unit", "value", "n", "crop", "higher_is_better")
+SYNTHETIC_DATASETS = ("datasets/puppets", "datasets/standin")  # their images are free to publish
+
+
+Scores = tuple[Sequence[Mapping[str, Any]], datetime]  # the rows of a metrics.json, and their date
+
+
+@dataclass(frozen=True, slots=True)
+class History:
+    """What a package says about its weights; the fields are arguments of ``zoo.save``."""
+
+    training: dict[str, Any] = field(default_factory=dict)
+    evaluation: list[dict[str, Any]] = field(default_factory=list)
+    images: dict[str, bytes] = field(default_factory=dict)
+    notes: str = ""
+
+
+def read_history(
+    model: nn.Module,
+    cfg: Mapping[str, Any],
+    checkpoint_file: Path,
+    saved: Mapping[str, Any],
+    *,
+    name: str,
+    repo_id: str | None,
+    scores: Scores | None = None,
+    metrics: str | Path | None = None,
+    image: str | Path | None = None,
+    hardware: str | None = None,
+    commit: str | None = None,
+) -> History:
+    """Return the history of a checkpoint of a run.
+
+    Args:
+        model, cfg, checkpoint_file, saved: its pipeline, resolved config, file and content.
+        scores: by default those of the run, if they were measured with this checkpoint.
+        name, repo_id, metrics, image, hardware, commit: as for ``package_run``.
+
+    Raises:
+        ConfigError: the scores cannot be read.
+    """
+    work_dir = checkpoint_file.parent
+    if (
+        scores is None
+        and checkpoint_file.name == "last.pth"
+        and not provenance.has_stale_scores(work_dir)
+    ):
+        scores = read_scores(work_dir / "metrics.json")
+    rows, date = scores or ((), datetime.now(timezone.utc))
+    record = read_run_record(saved, work_dir)
+    entries = index.all_entries()
+    names = (n.replace("_", "-") for n in (name, record.config or "", work_dir.resolve().name))
+    entry = next(filter(None, map(entries.get, names)), None)
+    config = entry.config if entry is not None else None
+    overrides = _find_overrides(cfg, config) if config is not None else None
+    dataset = entry.dataset if entry is not None else ""
+    test_data = _describe_dataset(cfg, "test", overrides, dataset)
+    train_data = _describe_dataset(
+        cfg, "train" if cfg.get("data", {}).get("train") else "prior", overrides, dataset
+    )
+    command = _evaluate_command(f"hf:{repo_id}" if repo_id else name, config, overrides)
+    common_fields = {
+        "library": schema.LIBRARY_VERSION,
+        "command": command,
+        "date": f"{date:%Y-%m-%d}",
+    }
+    common_fields["task"] = model.task
+    try:
+        evaluation = [
+            {**common_fields, **_to_evaluation_row(row, *_get_metric_and_data(row, cfg, test_data))}
+            for row in rows
+        ]
+    except (KeyError, TypeError, AttributeError) as error:
+        raise ConfigError(
+            f"{metrics or work_dir / 'metrics.json'} does not hold the rows of a metrics.json "
+            f"({error!r}). Write them again: keypoint-zoo evaluate "
+            f"{shell.quote(str(work_dir))} --json FILE."
+        ) from error
+    bases = {Path(source).name for source in init_sources(cfg)}  # without the author's folders
+    training = {
+        "dataset": train_data["id"],
+        "split": train_data["split"],
+        "steps": int(saved.get("iteration", 0)),
+        "selection": checkpoint_file.stem,
+        "seed": cfg["train"].get("seed", 0),
+        "hardware": hardware or ", then ".join(record.hardware) or "not recorded",
+        "release": record.release,
+        "config_name": record.config,
+        "inferred": _redact_paths(record.inferred),
+        "finders": list(record.finders),
+        "mask_supervision": ", ".join(record.mask_supervision) or None,
+        "seconds": round(seconds) if (seconds := training_seconds(work_dir)) else None,
+        "config": config.name if config is not None else None,
+        "overrides": overrides,
+        "base": ", ".join(sorted(bases)) or None,
+        "modules": find_local_modules(model, cfg) or None,
+        "commit": commit or _library_commit(),
+        **describe_fit(work_dir),
+    }
+    training = {key: value for key, value in training.items() if value not in (None, {}, [])}
+    return History(training, evaluation, _make_preview(work_dir, image, cfg))
+
+
+def read_scores(file: Path) -> Scores:
+    """Return the scores of a metrics.json, if it exists; raise ConfigError if it is not JSON."""
+    if not file.is_file():
+        return (), datetime.now(timezone.utc)
+    modified = datetime.fromtimestamp(file.stat().st_mtime, timezone.utc)
+    try:
+        return json.loads(file.read_text("utf-8")), modified
+    except ValueError as error:
+        raise ConfigError(
+            f"{file} is not valid JSON: {error}. Write it again with keypoint-zoo evaluate."
+        ) from error
+
+
+def _get_metric_and_data(
+    row: Mapping[str, Any], cfg: Mapping[str, Any], test_data: Mapping[str, Any]
+) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
+    """Return the metric of a row, and id and split of its data, which may differ from the run's.
+
+    Args:
+        row: a row of metrics.json; older ones do not state their data.
+        cfg: the run's resolved config.
+        test_data: id and split of the run's own test data.
+    """
+    source = row.get("of")
+    if source is None:
+        return cfg["evaluate"]["metrics"][row["protocol"]], test_data
+    test_cfg = cfg.get("data", {}).get("test") or {}
+    test_cfg = test_cfg.get("frame_dataset", test_cfg)
+    dataset_type, split = source["data"]["type"], source["data"].get("split")
+    if (test_cfg.get("type"), test_cfg.get("split")) == (dataset_type, split):
+        return source["metric"], test_data
+    return source["metric"], {"id": dataset_type.split("/")[-1], "split": split}
+
+
+def _to_evaluation_row(
+    row: Mapping[str, Any], metric: Any, data: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Turn a row of metrics.json into a row of evaluation.json."""
+    baselines = {
+        key: value if _is_finite(value) else None for key, value in row["baselines"].items()
+    }
+    return {
+        **{key: row[key] for key in COPIED_RESULT_KEYS},
+        "dataset": {"id": data["id"], "name": data["id"], "split": data["split"]},
+        "definition": _describe_metric(metric, row.get("extra", {})),
+        "interval": row["interval"] if all(map(_is_finite, row["interval"])) else None,
+        "baselines": baselines,
+        "origin": "ours",
+        **{key: row[key] for key in ("definition", "command") if key in row},  # written by `fit`
+    }
+
+
+def _is_finite(value: Any) -> bool:
+    return isinstance(value, (int, float)) and math.isfinite(value)
+
+
+def _describe_metric(metric: Mapping[str, Any], extra: Mapping[str, float]) -> str:
+    """Return the first sentence of the metric's docstring, its arguments, and what was fitted."""
+    doc = get_docstring(resolve(metric["type"], "evaluate.metrics"))
+    parts = [" ".join(doc.split("\n\n")[0].replace("``", "").split())]
+    arguments = {key: value for key, value in metric.items() if key != "type"}
+    if arguments:
+        parts.append(
+            ", ".join(f"{key} {_redact_paths(value)}" for key, value in arguments.items()) + "."
+        )
+    if "frames fitted on" in extra:
+        parts.append(f"Fitted on {extra['frames fitted on']:.0f} annotated frames.")
+    return " ".join(parts)
+
+
+def _evaluate_command(name: str, config: Path | None, overrides: Mapping[str, Any] | None) -> str:
+    """Return the command that scores the published model, which knows its config and overrides.
+
+    Only overrides with local paths, which are not published, must be given again.
+    """
+    arguments = [
+        "keypoint-zoo",
+        "evaluate",
+        *([name] if config else ["CONFIG", "--checkpoint", name]),
+    ]
+    relevant = {
+        k: v for k, v in (overrides or {}).items() if not k.startswith(("train.", "losses."))
+    }
+    redacted = {key: value for key, value in relevant.items() if '"PATH"' in json.dumps(value)}
+    options = [f"{k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in redacted.items()]
+    return shlex.join([*arguments, *(["--cfg-options", *options] if options else [])])
+
+
+def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
+    """Return the differences from the entry's config, as options that lead to this config."""
+    config = config_of_model(config, cfg["model"])
+    base = {k: v for k, v in load_config(config).items() if not isinstance(v, dict)}
+    variables = {key: cfg[key] for key, value in base.items() if cfg.get(key, value) != value}
+    expected = dict(flatten(load_config(config, variables)))
+    actual = dict(flatten(cfg))
+    keys = [
+        key
+        for key in {**expected, **actual}
+        if actual.get(key) != expected.get(key) and not key.startswith(DERIVED_KEYS)
+    ]
+    options = {key: actual.get(key) for key in keys}
+    added = [key for key in keys if _is_new_part(key, expected)]
+    removed = [
+        key
+        for key in keys
+        if key not in actual
+        and (
+            key.startswith("losses.")
+            or (key.startswith("model.") and not _is_new_part(key, actual))
+        )
+    ]
+    # an option can replace a section, but not add a part, or remove a loss or an argument
+    for section in ("model", "losses", "train"):
+        if any(key.startswith(f"{section}.") for key in (*added, *removed)):
+            options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
+            options[section] = cfg[section]
+    return {**variables, **_redact_paths(options)}
+
+
+def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
+    parent = key[: key.rfind(".") + 1]
+    return not any(other.startswith(parent) for other in expected)
+
+
+def _redact_paths(value: Any) -> Any:
+    """Return a value with local file paths replaced by PATH."""
+    if isinstance(value, (list, tuple)):
+        return [_redact_paths(item) for item in value]
+    if isinstance(value, Mapping):
+        return {key: _redact_paths(item) for key, item in value.items()}
+    text = value if isinstance(value, str) and value.split("/")[0] not in ROLES else ""
+    return "PATH" if "/" in text or "\\" in text else value
+
+
+def _describe_dataset(
+    cfg: Mapping[str, Any], section: str, overrides: Mapping[str, Any] | None, dataset: str
+) -> dict[str, Any]:
+    """Return name and split of a dataset: the entry's name, unless its type is overridden."""
+    node = cfg.get("data", {}).get(section) or {}
+    frames = node.get("frame_dataset", node)
+    overridden = any(
+        f"data.{section}.{key}" in (overrides or {}) for key in ("type", "frame_dataset.type")
+    )
+    name = (
+        dataset
+        if dataset and node and not overridden
+        else frames.get("type", "none").split("/")[-1]
+    )
+    return {"id": name, "split": frames.get("split")}
+
+
+def _library_commit() -> str | None:
+    """Return the commit of the checkout that this library is in, if any."""
+    root, options = ZOO_DIR.parent, ["--always", "--dirty", "--abbrev=40", "--exclude=*"]
+    with suppress(OSError, subprocess.CalledProcessError):  # no git, or another user's checkout
+        if (root / ".git").exists():
+            command = ["git", "-C", str(root), "describe", *options]
+            result = subprocess.run(command, capture_output=True, text=True, check=True)
+            return result.stdout.strip()
+    return None
+
+
+def _make_preview(
+    work_dir: Path, preview: str | Path | None, cfg: Mapping[str, Any]
+) -> dict[str, bytes]:
+    """Return the card's preview image, file name -> PNG."""
+    data = cfg.get("data", {})
+    test = data.get("test") or data.get("train") or {}
+    candidates: list[str | Path] = [preview] if preview is not None else []
+    if preview is None and test.get("frame_dataset", test).get("type") in SYNTHETIC_DATASETS:
+        if (work_dir / "held_out.gif").is_file():
+            return {"preview.png": _encode_png(_stack_frames(work_dir / "held_out.gif"))}
+        candidates += sorted((work_dir / "panels").glob("*.png"))[-1:]
+    for file in candidates:
+        with Image.open(file) as image:
+            return {"preview.png": _encode_png(image.convert("RGB"))}
+    return {}
+
+
+def _stack_frames(animation: Path, count: int = 3) -> Image.Image:
+    """Return some evenly spaced frames of an animation, stacked vertically."""
+    with Image.open(animation) as gif:
+        length = getattr(gif, "n_frames", 1)
+        strip = Image.new("RGB", (gif.width, gif.height * count))
+        strip.info["Comment"] = gif.info.get("comment", b"").decode()
+        for row in range(count):
+            gif.seek(row * (length - 1) // max(count - 1, 1))
+            strip.paste(gif.convert("RGB"), (0, row * gif.height))
+    return strip
+
+
+def _encode_png(image: Image.Image) -> bytes:
+    """Return a PNG, shrunk to at most ``MAX_PREVIEW_BYTES`` bytes; a synthetic one stays marked."""
+    metadata = png_metadata() if image.info.get("Comment") == NOTE else None
+    while True:
+        buffer = io.BytesIO()
+        image.quantize(256).save(buffer, "PNG", optimize=True, pnginfo=metadata)
+        if len(buffer.getvalue()) <= MAX_PREVIEW_BYTES:
+            return buffer.getvalue()
+        image = image.resize((image.width * 4 // 5, image.height * 4 // 5), Image.Resampling.BOX)
