@@ -13,17 +13,23 @@ import numpy as np
 from components.data.formats.detect_format import read_poses
 from components.data.formats.infer_limbs import infer_limbs
 from components.data.formats.labels import Labels, keypoint_indices
-from components.data.formats.mediapipe import name_body_landmarks
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
+from components.data.poses.naming import KeypointOrder, name_keypoints
 from components.data.poses.placement import MAX_COORDINATE, Placement, RandomBox
 from components.data.poses.reframing import measure_geometry
 from components.data.poses.selection import normalize_scores, select_poses
+from components.data.poses.sides import (
+    describe_unpaired,
+    face_camera,
+    find_lateral,
+    have_similar_mean,
+    mirror_poses,
+)
 from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
 from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.datasets.frames import Frames
-from components.ops.flip_order import flip_order
 from registry.findings import Finding, warn, with_origin
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
@@ -38,8 +44,8 @@ class Poses:
 
     Args:
         source: set made by `keypoint-zoo prepare`; or an annotation file: COCO, a table, .pts (also
-            a folder of them), DeepLabCut, SLEAP, imglab or OpenPose. Several make one prior: give a
-            list, their folder, or a pattern such as "poses/*.csv".
+            a folder of them), DeepLabCut, SLEAP, imglab, OpenPose, or landmarks as JSON or .npy.
+            Several make one prior: give a list, their folder, or a pattern such as "poses/*.csv".
         split: use this split of a prepared set, such as "prior".
         midpoints: keypoints to add, each (name, first, second): ("neck", "left_shoulder",
             "right_shoulder").
@@ -67,13 +73,17 @@ class Poses:
             `keypoint-zoo annotate` writes it; or "auto" for those of the source, which are guessed
             from the poses if it has none. Empty `flip_pairs` then follow from the names.
         mirror: also use the mirror image of each pose, if there are `flip_pairs` and the mean pose
-            is about symmetric. That of animals that all face one way is not.
+            is about symmetric. That of animals that all face one way is not. Each keypoint of one
+            side needs its partner.
         units: "pixels"; "fractions", "percent" or "normalized", which span an image from 0 to 1, 0
             to 100 or -1 to 1; or "world" for any others, which implies fit="box". "auto" tells
             pixels, fractions and the world apart in each file.
         y_up: y grows upwards in the source.
         min_score: leave out the poses in which a keypoint has a lower score or visibility.
         reframe: a run pads and crops the poses as it does the frames of `data.train`.
+        keypoint_order: the model that has numbered the keypoints, which gives them names and limbs:
+            "mediapipe", or OpenPose's "body_25", "body_25b", "coco_18" or "mpi". "auto" recognizes
+            it where the file allows that, and "numbers" leaves them as they are.
 
     Attributes:
         is_mirrored: whether the mirror images have been added.
@@ -117,11 +127,12 @@ class Poses:
         y_up: bool = False,
         min_score: float = 0.3,
         reframe: bool = True,
+        keypoint_order: KeypointOrder = "auto",
     ) -> None:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
-        if units not in get_args(Units):
-            raise ValueError(f"datasets/poses: units={units!r} must be one of {get_args(Units)}.")
+        _check_choice("units", units, get_args(Units))
+        _check_choice("keypoint_order", keypoint_order, get_args(KeypointOrder))
         if size is not None and min(size) <= 0:
             raise ValueError(f"datasets/poses: size={size} must be a width and a height above 0.")
         sources = list(source) if isinstance(source, (tuple, list)) else [source]
@@ -130,21 +141,40 @@ class Poses:
         source = ", ".join(map(str, sources))
         stated_limbs = _read_limbs(None if edges else skeleton, sources[0])
         mentioned = {*chain(select, torso, *midpoints, *edges, *flip_pairs, *stated_limbs or ())}
+        mentioned -= {name for name, *_ in midpoints}
         remarks: list[str] = []
-        labels, pose_units = self._read_sources(sources, split, units, mentioned, remarks)
+        labels, pose_units, meanings = self._read_sources(
+            sources, split, units, keypoint_order, mentioned, remarks
+        )
 
         names, xy, scores = _add_midpoints(labels, midpoints)
         selected = list(keypoint_indices(names, select or names))
         self.keypoint_names = tuple(names[j] for j in selected)
+        body_parts = [meanings.get(name, name) for name in names]
+        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
+        if skeleton is not None and not self.flip_pairs:
+            self.flip_pairs = flip_pairs_from_names(
+                [body_parts[j] for j in selected], any_case=True
+            )
+        lateral = find_lateral(
+            body_parts, [keypoint_indices(names, ends) for _, *ends in midpoints]
+        )
+        lateral -= {selected[k] for k in chain(*self.flip_pairs)}
+        unpaired = [names[j] for j in selected if j in lateral]
+        if unpaired and self.flip_pairs:
+            remarks += describe_unpaired(unpaired, mirror=mirror, facing_camera=facing_camera)
+
         is_used, reasons = select_poses(
-            xy[:, selected], scores[:, selected], self.keypoint_names, min_score, source
+            xy[:, selected],
+            scores[:, selected],
+            self.keypoint_names,
+            min_score,
+            source,
+            self.flip_pairs,
         )
         self.dropped = int((~is_used).sum())
         xy, pose_units = xy[is_used][:, selected], pose_units[is_used]
 
-        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
-        if skeleton is not None and not self.flip_pairs:
-            self.flip_pairs = flip_pairs_from_names(self.keypoint_names, any_case=True)
         limbs = edges or (() if select else labels.edges)
         if skeleton is not None and not edges:
             if stated_limbs is None:
@@ -156,7 +186,7 @@ class Poses:
         if skeleton == "auto" and not self.edges:
             self.edges = infer_limbs(xy, self.flip_pairs)
         if facing_camera:
-            xy = _face_camera(xy, self.flip_pairs)
+            xy = face_camera(xy, self.flip_pairs)
 
         sizes = labels.sizes[labels.frame_ids[is_used]]
         if size is not None:
@@ -179,9 +209,9 @@ class Poses:
         self._reframes = reframe
         self._placement = Placement(xy, pose_units, sizes, y_up, box)
         self._poses = self._placement.poses
-        if mirror and self.flip_pairs:
-            self.is_mirrored = _have_similar_mean(
-                self._poses, _mirror(self._poses, self.flip_pairs)
+        if mirror and self.flip_pairs and not unpaired:
+            self.is_mirrored = have_similar_mean(
+                self._poses, mirror_poses(self._poses, self.flip_pairs)
             )
         self._use_placement(self._placement)
 
@@ -190,13 +220,11 @@ class Poses:
         sources: list[str],
         split: str | tuple[str, ...] | None,
         units: Units,
+        order: KeypointOrder,
         mentioned: set[str | int],
         remarks: list[str],
-    ) -> tuple[Labels, Array]:
-        """Return the poses of all files, and the units (N,) of each.
-
-        Numbered keypoints keep their names if one of these is ``mentioned`` by an argument.
-        """
+    ) -> tuple[Labels, Array, dict[str, str]]:
+        """Return the poses of all files, the units (N,) of each, and the names of kept numbers."""
         tables: Iterable[tuple[str, Labels]]
         if getattr(self._read, "__func__", None) is Poses._read:
             files = find_pose_files(sources, remarks)
@@ -207,17 +235,19 @@ class Poses:
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
         parts, pose_units = {}, []
+        meanings: dict[str, str] = {}
         for file, labels in tables:
             own_units = units
             if units == "auto":
                 own_units = "pixels" if self._has_crops else guess_units(labels.xy)
             pose_units += [own_units] * len(labels)
-            named = name_body_landmarks(labels) if mentioned.isdisjoint(labels.names) else None
-            parts[file] = normalize_scores(named or labels)
-            if named:
-                message = "the 33 numbered keypoints are taken for MediaPipe's body"
-                remarks.append(Finding("mediapipe_assumed", message, "note"))
-        return join_poses(parts, remarks), np.array(pose_units)
+            try:
+                named, own_meanings = name_keypoints(labels, order, mentioned, remarks)
+            except ValueError as error:
+                raise ValueError(f"datasets/poses: '{file}': {error}") from error
+            parts[file] = normalize_scores(named)
+            meanings |= own_meanings
+        return join_poses(parts, remarks), np.array(pose_units), meanings
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
         if hint := "" if Path(source).exists() else prepare_hint(source):
@@ -234,7 +264,7 @@ class Poses:
     def _use_placement(self, placement: Placement) -> None:
         self._placement, self._poses = placement, placement.poses
         if self.is_mirrored:
-            self._poses = np.concatenate((self._poses, _mirror(self._poses, self.flip_pairs)))
+            self._poses = np.concatenate((self._poses, mirror_poses(self._poses, self.flip_pairs)))
 
     def match_frames(self, frames: object, learned_by: str = "") -> None:
         """Pad and crop the poses as a ``datasets/frames`` does its images; others are ignored.
@@ -284,6 +314,11 @@ class Poses:
         return self._poses[index].copy()
 
 
+def _check_choice(name: str, value: str, choices: tuple[str, ...]) -> None:
+    if value not in choices:
+        raise ValueError(f"datasets/poses: {name}={value!r} must be one of {choices}.")
+
+
 def _add_midpoints(
     labels: Labels, midpoints: tuple[tuple[str, str | int, str | int], ...]
 ) -> tuple[tuple[str, ...], Array, Array]:
@@ -313,25 +348,3 @@ def _check_limbs(
             f"datasets/poses: '{skeleton}' names {unknown[0]!r}, which is no keypoint of "
             f"'{source}'. Use these names: {', '.join(names)}."
         )
-
-
-def _mirror(poses: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:
-    return poses[:, flip_order(poses.shape[1], flip_pairs)] * np.array((-1, 1), np.float32)
-
-
-def _have_similar_mean(poses: Array, others: Array) -> bool:
-    """Return whether the means of two sets (N, K, 2) are closer than the poses are to theirs."""
-    squared_distance = np.square(poses.mean(axis=0) - others.mean(axis=0)).sum()
-    return bool(squared_distance <= poses.var(axis=0).sum())
-
-
-def _face_camera(xy: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:
-    """Exchange left and right in those poses (N, K, 2) whose left keypoints are on the left."""
-    if not flip_pairs:
-        raise ValueError("datasets/poses: facing_camera needs flip_pairs.")
-    left, right = np.transpose(flip_pairs)
-    offsets = xy[:, left, 0] - xy[:, right, 0]
-    # The pairs that stay closest together, such as hips and shoulders, cross least often.
-    weights = 1 / np.square(offsets).mean(axis=0).clip(1e-12)
-    is_behind = (offsets * weights).sum(axis=1) < 0
-    return np.where(is_behind[:, None, None], xy[:, flip_order(xy.shape[1], flip_pairs)], xy)

@@ -16,6 +16,7 @@ from registry.findings import Finding, warn
 Groups = Sequence[tuple[str, int]]
 
 SECTIONS = ("data", "train", "evaluate")
+MIN_HOLISTIC_LANDMARKS = 75  # the body and both hands
 
 
 class AliasedDict(dict[str, Any]):
@@ -95,7 +96,19 @@ def translate_config(cfg: Mapping[str, Any]) -> dict[str, Any]:
             value = _rename_keys(value, key)
         # a config that has both variables uses them for different things
         current[key if new_key in cfg else new_key] = translate_tree(value)
+    _keep_holistic_whole(current)
     return current
+
+
+def _keep_holistic_whole(cfg: dict[str, Any]) -> None:
+    """Keep all landmarks of MediaPipe's Holistic in a config that lists them, as up to 0.8.0."""
+    names, data = cfg.get("keypoint_names"), cfg.get("data")
+    prior = data.get("prior") if isinstance(data, dict) else None
+    if not isinstance(prior, dict) or not isinstance(names, (list, tuple)):
+        return
+    is_whole = sum(str(name)[-1:].isdigit() for name in names) >= MIN_HOLISTIC_LANDMARKS
+    if is_whole and prior.get("type") == "datasets/poses" and not prior.get("select"):
+        prior.setdefault("keypoint_order", "numbers")
 
 
 def translate_architecture(architecture: Mapping[str, Any]) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from typing import Any
 
 from registry._compat.old_records import read_inferences
 from registry._compat.stored_sizes import with_stored_inferences, with_stored_sizes
-from registry.composition.misfit import get_node
+from registry.composition.misfit import find_parts, get_node
 
 
 def with_stored_skeleton(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -16,7 +16,15 @@ def with_stored_skeleton(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> M
     if not all(read_inferences(each, "prior_keypoints") for each in (cfg, stored)):
         return cfg
     given, restored, stored = json.loads(json.dumps([cfg, cfg, stored]))
-    if not _has_same_keypoints(given, stored):
+    if given["data"]["prior"] != stored["data"]["prior"]:
+        # `translate_config` adds this for a run on all landmarks of Holistic
+        restored["data"]["prior"].setdefault("keypoint_order", "numbers")
+        if restored["data"]["prior"] != stored["data"]["prior"]:
+            return cfg
+        for node in (restored, *find_parts(restored["model"]).values()):
+            if node.get("num_landmarks") == given["num_landmarks"]:
+                node["num_landmarks"] = stored["num_landmarks"]
+    elif not _has_same_keypoints(given, stored):
         return cfg
     restored |= {key: stored[key] for key in ("keypoint_names", "flip_pairs")}
     if given["data"]["prior"].get("skeleton") in (None, "auto"):  # a file may have been edited
@@ -32,8 +40,10 @@ def with_stored_skeleton(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> M
 
 def _has_same_keypoints(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> bool:
     names, former = cfg["keypoint_names"], stored["keypoint_names"]
-    if cfg["data"]["prior"] != stored["data"]["prior"] or len(names) != len(former):
+    if len(names) != len(former):
         return False
+    if "MidHip" in former and "UpperNeck" in names:  # BODY_25B was read as BODY_25
+        return True
     was_numbered, is_numbered = (all(n[-1].isdigit() for n in each) for each in (former, names))
     return names == former or (was_numbered and not is_numbered)  # as those of MediaPipe were
 

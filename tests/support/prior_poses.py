@@ -15,6 +15,17 @@ def make_poses(count=20):
     return mean + np.random.default_rng(0).uniform(-2, 2, (count, 5, 2))
 
 
+def make_body_25b(count=6):
+    """Return x, y and scores (count, 25, 3) of a standing person, in fractions of the image."""
+    # eye, ear, shoulder, elbow, wrist, hip, knee and ankle
+    left = [(2, 12), (4, 13), (10, 24), (13, 38), (14, 50), (6, 52), (7, 70), (7, 88)]
+    foot = [(8, 93), (11, 92), (6, 90)]
+    points = [(0, 14), *((side * x, y) for x, y in left for side in (1, -1)), (0, 19), (0, 6)]
+    points += [(side * x, y) for side in (1, -1) for x, y in foot]
+    xy = np.add(points, (50, 0)) + np.random.default_rng(0).uniform(-1, 1, (count, 25, 2))
+    return np.dstack([xy / 100, np.ones((count, 25))])
+
+
 def write_rows(rows, file="poses.csv"):
     Path(file).parent.mkdir(exist_ok=True)
     Path(file).write_text("".join(",".join(map(str, row)) + "\n" for row in rows))

@@ -15,6 +15,7 @@ from components.data.formats.imglab import read_imglab
 from components.data.formats.labelling_tools.cvat import is_cvat, read_cvat
 from components.data.formats.labelling_tools.label_studio import is_label_studio, read_label_studio
 from components.data.formats.labels import Labels
+from components.data.formats.landmark_dumps import is_landmark_dump, read_landmark_dump
 from components.data.formats.npz import read_npz
 from components.data.formats.nwb import read_nwb
 from components.data.formats.penn_300w import read_pts
@@ -51,7 +52,12 @@ def read_labels(
 
 
 def read_poses(path: str | os.PathLike[str]) -> Labels:
-    """Read a file as `read_labels` does, but a table need not name images; see `pose_tables`."""
+    """Read a file as `read_labels` does, but a table need not name images; see `pose_tables`.
+
+    It also reads `landmark_dumps`. Such a file is often one frame, so it may have no point.
+    """
+    if is_landmark_dump(Path(path)):
+        return hide_stand_ins(read_landmark_dump(Path(path)), path)
     return _clean(_read(path, None, False, read_pose_table), path, False)
 
 

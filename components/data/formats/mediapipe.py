@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import compress, pairwise
+
+import numpy as np
 
 from components.data.formats.labels import Labels
 
@@ -18,6 +21,17 @@ BODY_NAMES = (
     *("left_ear", "right_ear", "mouth_left", "mouth_right"),
     *(f"{side}_{part}" for part in (*_ARM, *_LEG) for side in SIDES),
 )
+NUM_BODY = len(BODY_NAMES)
+NUM_HAND = 21
+NUM_FACE = (468, 478)  # without and with the irises
+HOLISTIC_COUNTS = {
+    NUM_BODY + face + hands
+    for face in (0, *NUM_FACE)
+    for hands in (0, 2 * NUM_HAND)
+    if face or hands
+}
+BODY_KEY = re.compile("pose|body", re.I)  # where Holistic's parts are kept apart
+ZERO_SCORE = "1e-9"  # in a table, where an exact 0 would make the point missing
 # ? stands for either side
 CHAINS = (
     "nose ?_eye_inner ?_eye ?_eye_outer ?_ear",
@@ -29,16 +43,74 @@ CHAINS = (
 )
 
 
-def name_body_landmarks(labels: Labels) -> Labels | None:
-    """Return a table of MediaPipe with names and limbs in place of its 33 numbers; else None."""
-    matches = [re.fullmatch(r"\D*(\d{1,2})(?:\.0)?", name) for name in labels.names]
-    if labels.format != MEDIAPIPE or not all(matches):
-        return None
-    numbers = [int(match[1]) for match in matches if match]
-    first = min(numbers)
-    if first > 1 or sorted(numbers) != list(range(first, first + len(BODY_NAMES))):
-        return None
-    names = tuple(BODY_NAMES[number - first] for number in numbers)
+def split_numbers(names: Sequence[str]) -> dict[str, int]:
+    """Return the number with which each name ends; nothing unless all have one."""
+    matches = [re.fullmatch(r"\D*(\d{1,4})(?:\.0)?", name) for name in names]
+    return {match[0]: int(match[1]) for match in matches if match} if all(matches) else {}
+
+
+def find_body(labels: Labels, *, is_declared: bool = False) -> dict[str, str]:
+    """Return the name of each numbered landmark of the body; nothing if it is not recognized.
+
+    Args:
+        labels: of Pose or of Holistic, numbered from 0 or from 1.
+        is_declared: the user says that they are MediaPipe's, so a part of the body is enough.
+
+    Raises:
+        ValueError: they are declared, but do not fit.
+    """
+    numbers = split_numbers(labels.names)
+    if not numbers or not (is_declared or labels.format == MEDIAPIPE):
+        return {}
+    is_holistic = len(numbers) > NUM_BODY
+    if is_holistic:
+        numbers = {name: numbers[name] for name in _find_in_holistic(labels, is_declared)}
+    ordered = sorted(numbers.values()) or [0]
+    first = ordered[0] if is_holistic else int(ordered[0] == 1 or ordered[-1] == NUM_BODY)
+    body = {name: BODY_NAMES[n - first] for name, n in numbers.items() if 0 <= n - first < NUM_BODY}
+    is_valid = 0 < len(set(body.values())) == len(numbers)
+    if is_declared and not is_valid:
+        raise ValueError(
+            f"keypoint_order='mediapipe' needs landmarks that are numbered from 0 to 32, or those "
+            f"of Holistic, but there are {len(labels.names)}, from {labels.names[0]!r} to "
+            f"{labels.names[-1]!r}. Leave the option out."
+        )
+    return body if is_valid and (is_declared or len(body) == NUM_BODY) else {}
+
+
+def _find_in_holistic(labels: Labels, is_declared: bool) -> Sequence[str]:
+    titled = list(filter(BODY_KEY.search, labels.names))
+    if len(titled) == NUM_BODY:
+        return titled
+    if len(labels.names) not in HOLISTIC_COUNTS:
+        return ()
+    if labels.scores is not None:  # only the body has a visibility
+        scored = list(compress(labels.names, np.isfinite(labels.scores).any(axis=0)))
+        if len(scored) == NUM_BODY:
+            return scored
+    return labels.names[:NUM_BODY] if is_declared else ()
+
+
+def may_have_body(labels: Labels) -> bool:
+    """Return whether numbered landmarks could be the body, a part of it, or Holistic's."""
+    count = len(labels.names)
+    last = max(split_numbers(labels.names).values())
+    is_part = labels.format == MEDIAPIPE and NUM_HAND < last <= NUM_BODY
+    return is_part or count == NUM_BODY or count in HOLISTIC_COUNTS
+
+
+def list_limbs(names: Sequence[str]) -> tuple[tuple[int, int], ...]:
+    """Return the limbs between some of the `BODY_NAMES`, as pairs of positions."""
     chains = (chain.replace("?", side).split() for chain in CHAINS for side in SIDES)
-    limbs = {limb for chain in chains for limb in pairwise(map(names.index, chain))}
-    return replace(labels, names=names, edges=tuple(sorted(limbs)))
+    limbs = {limb for chain in chains for limb in pairwise(chain) if set(limb) <= set(names)}
+    return tuple(sorted((names.index(a), names.index(b)) for a, b in limbs))
+
+
+def without_unset_scores(labels: Labels) -> Labels:
+    """Forget scores that are always 0, as MediaPipe leaves those of hands and faces."""
+    if labels.scores is None:
+        return labels
+    is_set = (labels.scores > np.float32(ZERO_SCORE)).any(axis=0)
+    if is_set.any() and (~is_set).sum() < NUM_HAND:  # these are hidden throughout
+        return labels
+    return replace(labels, scores=np.where(is_set, labels.scores, np.nan))

@@ -1,43 +1,52 @@
-"""Read the bodies in the files of OpenPose's ``--write_json``, which writes one for each frame."""
+"""Read the bodies in the JSON of OpenPose, and of the tools for ControlNet that imitate it."""
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
+from statistics import geometric_mean
+from typing import Any
 
 import numpy as np
 
 from components.data.formats.labels import Labels, make_labels
 from components.data.formats.limits import check_shape
-from components.data.formats.text import read_text
+from components.data.formats.text import JSON_SUFFIXES, read_json_values
 from registry.type_aliases import Array
 
+OPENPOSE = "openpose"  # the format of its labels
+MAX_LENGTH_RATIO = 0.75  # another model's limbs must be this much shorter than the first one's
 HEAD_BYTES = 1024  # in which a file must name its people
 _ARMS = "Neck RShoulder RElbow RWrist LShoulder LElbow LWrist"
 _LEGS = "RHip RKnee RAnkle LHip LKnee LAnkle"
 _FACE = "REye LEye REar LEar"
 _FEET = "LBigToe LSmallToe LHeel RBigToe RSmallToe RHeel"
-# BODY_25, COCO and MPI, by their number of keypoints
+_PAIRS = " ".join(
+    f"L{part} R{part}"
+    for part in ("Eye", "Ear", "Shoulder", "Elbow", "Wrist", "Hip", "Knee", "Ankle")
+)
 MODELS = {
-    25: f"Nose {_ARMS} MidHip {_LEGS} {_FACE} {_FEET}",
-    18: f"Nose {_ARMS} {_LEGS} {_FACE}",
-    15: f"Head {_ARMS} {_LEGS} Chest",
+    "body_25": f"Nose {_ARMS} MidHip {_LEGS} {_FACE} {_FEET}".split(),
+    "body_25b": f"Nose {_PAIRS} UpperNeck HeadTop {_FEET}".split(),
+    "coco_18": f"Nose {_ARMS} {_LEGS} {_FACE}".split(),
+    "mpi": f"Head {_ARMS} {_LEGS} Chest".split(),
 }
 # Limbs join those keypoints of a chain that a model has; ? stands for either side.
 CHAINS = (
-    "Neck Head Nose ?Eye ?Ear",
-    "Neck ?Shoulder ?Elbow ?Wrist",
-    "Neck Chest MidHip ?Hip ?Knee ?Ankle ?BigToe ?SmallToe",
+    "Neck UpperNeck Head Nose ?Eye ?Ear",
+    "Neck UpperNeck ?Shoulder ?Elbow ?Wrist",
+    "Neck UpperNeck Chest MidHip ?Hip ?Knee ?Ankle ?BigToe ?SmallToe",
     "?Ankle ?Heel",
+    "UpperNeck HeadTop",
 )
 
 
 def is_openpose(file: Path) -> bool:
     """Return whether a file begins like one of OpenPose."""
-    if file.suffix.lower() != ".json" or not file.is_file():
+    if file.suffix.lower() not in JSON_SUFFIXES or not file.is_file():
         return False
     with file.open("rb") as stream:
         head = stream.read(HEAD_BYTES).replace(b"\0", b"")  # also in UTF-16
@@ -47,50 +56,114 @@ def is_openpose(file: Path) -> bool:
 def read_openpose(files: Sequence[Path]) -> Labels:
     """Return a row for each person, in the units of the files; hands and faces are not read.
 
-    The keypoints of another model than BODY_25, COCO or MPI are numbered from 0.
+    The keypoints are numbered from 0, since the files do not name their model. A file holds one
+    frame or a list of them. Frames without a person are counted in `Labels.notes`.
 
     Raises:
         ValueError: a file is damaged, the files are of different models, or none has a person.
     """
     frames: list[str] = []
     bodies: list[Array] = []
+    sizes: list[list[int]] = []
+    num_frames = 0
     for file in files:
-        for body in _read_bodies(file):
-            if bodies and len(body) != len(bodies[0]):
-                raise ValueError(
-                    f"'{file}' has {len(body)} keypoints, but '{frames[0]}' has {len(bodies[0])}. "
-                    "Use the files of one model of OpenPose."
-                )
-            frames.append(str(file))
-            bodies.append(body)
-            check_shape(file, len(bodies), len(body))
+        for size, people in _read_frames(file):
+            num_frames += 1
+            for body in people:
+                if bodies and len(body) != len(bodies[0]):
+                    raise ValueError(
+                        f"'{file}' has a body of {len(body)} keypoints, but earlier ones have "
+                        f"{len(bodies[0])}. Use the files of one model of OpenPose."
+                    )
+                frames.append(str(num_frames))
+                bodies.append(body)
+                sizes.append(size)
+                check_shape(file, len(bodies), len(body))
     if not bodies:
         raise ValueError(
             f"OpenPose has found no body in any of {len(files)} files, such as '{files[0]}'. "
             "Use its output for frames that show people."
         )
     values = np.stack(bodies)
-    count = values.shape[1]
-    names = MODELS[count].split() if count in MODELS else list(map(str, range(count)))
-    scores = values[..., 2]
-    return make_labels(
-        names, frames, values[..., :2], 2 * (scores > 0), edges=_list_limbs(names), scores=scores
-    )
+    names = map(str, range(values.shape[1]))
+    xy, scores = values[..., :2], values[..., 2]
+    labels = make_labels(names, frames, xy, 2 * (scores > 0), sizes, scores=scores, format=OPENPOSE)
+    if num_empty := num_frames - len(labels.frames):
+        unit = "files" if num_frames == len(files) else "frames"
+        note = f"left out: {num_empty} of the {num_frames} {unit} of OpenPose, which show nobody"
+        return replace(labels, notes=(note,))
+    return labels
 
 
-def _read_bodies(file: Path) -> list[Array]:
-    """Return x, y and the score (J, 3) of each person of a frame."""
-    text = read_text(file)
+def _read_frames(file: Path) -> list[tuple[list[int], list[Array]]]:
+    """Return each frame's width and height or 0, and x, y and the score (J, 3) of each person."""
+    values = read_json_values(file)
     try:
-        people = json.loads(text)["people"]
-        # the first versions have no suffix
-        lists = [each.get("pose_keypoints") or each["pose_keypoints_2d"] for each in people]
-        return [np.array(numbers, np.float32).reshape(-1, 3) for numbers in lists if numbers]
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
+        return [(_read_size(frame), _read_bodies(frame)) for frame in _find_frames(values)]
+    except (ValueError, TypeError, KeyError, AttributeError, OverflowError) as error:
         raise ValueError(
             f"'{file}' is not as OpenPose writes it ({error}). Each of its 'people' needs "
-            "'pose_keypoints_2d', with x, y and a score for each keypoint. Remove the file."
+            "'pose_keypoints_2d', with x, y and a score for each keypoint. Correct it, or save it "
+            "again."
         ) from error
+
+
+def _find_frames(node: Any) -> list[dict[str, Any]]:
+    if isinstance(node, dict):
+        return [node] if "people" in node else _find_frames(list(node.values()))
+    children = node if isinstance(node, list) else []
+    return [frame for child in children for frame in _find_frames(child)]
+
+
+def _read_size(frame: dict[str, Any]) -> list[int]:
+    stated = (frame.get(f"canvas_{side}") or frame.get(side) or 0 for side in ("width", "height"))
+    size = [int(float(side)) for side in stated]
+    return size if min(size) > 0 else [0, 0]
+
+
+def _read_bodies(frame: dict[str, Any]) -> list[Array]:
+    # the first versions have no suffix
+    lists = [
+        each.get("pose_keypoints") or each["pose_keypoints_2d"] for each in frame["people"] or ()
+    ]
+    return [np.array(numbers, np.float32).reshape(-1, 3) for numbers in lists if numbers]
+
+
+def rank_models(labels: Labels) -> list[str]:
+    """Return the models with this number of keypoints, the one with the shortest limbs first.
+
+    In a wrong order, limbs join distant parts, such as the nose and an ankle.
+    """
+    models = [model for model, names in MODELS.items() if len(names) == len(labels.names)]
+    if len(models) < 2:
+        return models
+    first, second = (_measure_lengths(labels.xy, MODELS[model]) for model in models)
+    ratios = [new / old for old, new in zip(first, second) if old and new]
+    return models[::-1] if ratios and geometric_mean(ratios) < MAX_LENGTH_RATIO else models
+
+
+def _measure_lengths(xy: Array, names: Sequence[str]) -> Iterator[float]:
+    """Yield the mean length of the limbs, and that within the face, which decides without legs."""
+    face = [(names.index("Nose"), names.index(name)) for name in _FACE.split()]
+    for limbs in (_list_limbs(names), face):
+        starts, ends = np.transpose(limbs)
+        lengths = np.linalg.norm(xy[:, starts] - xy[:, ends], axis=-1)
+        yield 0.0 if np.isnan(lengths).all() else float(np.nanmean(lengths))
+
+
+def name_body_parts(labels: Labels, model: str) -> Labels:
+    """Give poses the names and limbs of one of the `MODELS`.
+
+    Raises:
+        ValueError: the model has another number of keypoints.
+    """
+    names = MODELS[model]
+    if len(names) != len(labels.names):
+        raise ValueError(
+            f"keypoint_order={model!r} has {len(names)} keypoints, but the poses have "
+            f"{len(labels.names)}. Choose another, or leave the option out."
+        )
+    return replace(labels, names=tuple(names), edges=tuple(_list_limbs(names)))
 
 
 def _list_limbs(names: Sequence[str]) -> list[tuple[int, int]]:

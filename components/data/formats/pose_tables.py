@@ -14,11 +14,9 @@ from dataclasses import replace
 from functools import partial
 from itertools import count
 
-import numpy as np
-
 from components.data.formats.csv_tables import parse_table
 from components.data.formats.labels import Labels
-from components.data.formats.mediapipe import MEDIAPIPE
+from components.data.formats.mediapipe import MEDIAPIPE, ZERO_SCORE, without_unset_scores
 from components.data.formats.spreadsheet import (
     SCORE_TITLES,
     Row,
@@ -34,8 +32,6 @@ from registry.type_aliases import PathLike
 
 NewColumns = dict[str, Callable[[list[str]], str]]  # by title, what gives the cell of a row
 
-ZERO_SCORE = "1e-9"  # an exact 0 would make the point missing
-NUM_HAND_LANDMARKS = 21
 _VISIBILITY = ("visibility", "vis", "v", "conf", "c", "prob", "probability", *SCORE_TITLES)
 _PRESENCE = ("presence", "p")
 _KEYPOINT_TITLES = (
@@ -46,6 +42,7 @@ _KEYPOINT_TITLES = (
 _PART_TITLES = ("type", "landmarktype")  # of Holistic, which numbers body, face and hands apart
 _POSE_TITLE = re.compile(r"file|image|path|video|frame|time|individual|track|person|pose|hand|id$")
 _AXIS_FIRST = re.compile(r"(?P<axis>[xy])[\s_.](?P<name>.+)", re.I)
+_AXIS_INSIDE = re.compile(r"^(\D+)_([xyzv]|vis|visibility)_?(\d+)$", re.I)  # as in pose_x0
 _AXIS_JOINED = re.compile(r"(?P<name>.*[a-z\d])(?P<axis>[XY])")
 
 
@@ -79,12 +76,14 @@ def read_pose_table(path: PathLike) -> Labels:
         labels = parse_table(_extend(plain, titles, scores) if scores else plain)
     if labels is None:
         labels = parse_table(_extend(table, new_titles, columns))
-    labels = _without_unset_scores(labels)
+    labels = without_unset_scores(labels)
     return replace(labels, format=MEDIAPIPE) if scores or has_depth else labels
 
 
 def _plan_wide(titles: Sequence[str]) -> tuple[list[str], NewColumns]:
     """Return the titles under which a wide table is read, and the columns to add."""
+    if not point_columns(titles):
+        titles = [_AXIS_INSIDE.sub(r"\1_\3_\2", title) for title in titles]
     roles = column_roles([re.sub(r"[.\-]", "", title) for title in titles])
     if not any(axis == "x" for _, axis, _ in point_columns(titles)):
         titles = list(map(_put_axis_last, titles))
@@ -185,13 +184,3 @@ def _extend(table: Table, titles: list[str], columns: NewColumns) -> Table:
                 yield number, [*cells[:width], *added, *cells[width:]]
 
     return Table(table.path, table.separator, [(header_row, [*titles, *columns])], iter_rows())
-
-
-def _without_unset_scores(labels: Labels) -> Labels:
-    """Forget scores that are always 0, as MediaPipe leaves those of hands and faces."""
-    if labels.scores is None:
-        return labels
-    is_set = (labels.scores > np.float32(ZERO_SCORE)).any(axis=0)
-    if is_set.any() and (~is_set).sum() < NUM_HAND_LANDMARKS:  # these are hidden throughout
-        return labels
-    return replace(labels, scores=np.where(is_set, labels.scores, np.nan))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import json
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -11,9 +12,17 @@ from typing import Any
 
 import yaml
 
-from components.data.formats.limits import MAX_DEPTH, MAX_YAML_BYTES, check_file_size, check_limit
+from components.data.formats.limits import (
+    MAX_DEPTH,
+    MAX_YAML_BYTES,
+    check_file_size,
+    check_json_depth,
+    check_limit,
+)
 from registry.findings import Finding, warn
 
+JSON_SUFFIXES = (".json", ".jsonl", ".ndjson")
+_NOT_BLANK = re.compile(r"\S")
 _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),  # begins with the mark of UTF-16, so it comes first
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -49,6 +58,28 @@ def read_text(path: str | os.PathLike[str]) -> str:
     if not text or text.isspace():
         raise ValueError(f"'{path}' is empty. Copy or download it again.")
     return text
+
+
+def read_json_values(path: str | os.PathLike[str]) -> list[Any]:
+    """Return the values of a JSON file: one, or several if a script has appended them.
+
+    Raises:
+        FileNotFoundError, ValueError: as `read_text`, or the file is not valid JSON.
+    """
+    text = read_text(path)
+    check_json_depth(path, text)
+    decoder = json.JSONDecoder()
+    values = []
+    end = 0
+    while start := _NOT_BLANK.search(text, end):
+        try:
+            value, end = decoder.raw_decode(text, start.start())
+        except ValueError as error:
+            raise ValueError(
+                f"'{path}' is not valid JSON ({error}). Correct it, or save it again."
+            ) from error
+        values.append(value)
+    return values
 
 
 def stream_lines(path: str | os.PathLike[str]) -> tuple[Callable[[], Iterator[str]], int] | None:

@@ -16,6 +16,7 @@ from registry.type_aliases import Array
 MAX_UNSURE_SHARE = 0.9  # a keypoint that is unsure more often would leave next to no pose
 MIN_KEPT_SHARE = 0.5  # of the poses; below it, fewer keypoints are suggested
 MIN_PERCENT_SCORE = 10  # scores that go beyond it are percentages
+MIN_PAIRED_SHARE = 0.5  # of the usable keypoints; seen from the side, few pairs are whole
 MAX_NAMED = 3
 
 
@@ -27,7 +28,12 @@ def normalize_scores(labels: Labels) -> Labels:
 
 
 def select_poses(
-    xy: Array, scores: Array, names: Sequence[str], min_score: float, source: str
+    xy: Array,
+    scores: Array,
+    names: Sequence[str],
+    min_score: float,
+    source: str,
+    flip_pairs: Sequence[Sequence[int]] = (),
 ) -> tuple[Array, list[str]]:
     """Return which poses to use (N,) bool, and lines for the user on the others.
 
@@ -39,13 +45,14 @@ def select_poses(
         names: of the K keypoints.
         min_score: a keypoint with a lower score is unsure.
         source: for the error message.
+        flip_pairs: (left, right) keypoints, which the advice leaves out together.
 
     Raises:
         ValueError: no pose is complete.
     """
     is_missing = np.isnan(xy[..., 0])
     is_unsure = (scores < min_score) & ~is_missing
-    advice = _suggest_keypoints(is_missing | is_unsure, names)
+    advice = _suggest_keypoints(is_missing | is_unsure, names, flip_pairs)
     is_complete: Array = ~np.any(is_missing, axis=1)
     if not is_complete.any():
         raise ValueError(
@@ -91,17 +98,27 @@ def _name_commonest(faults: Array, names: Sequence[str]) -> str:
     return text + f" and {len(order) - MAX_NAMED} more keypoints" * (len(order) > MAX_NAMED)
 
 
-def _suggest_keypoints(faults: Array, names: Sequence[str]) -> str:
+def _suggest_keypoints(
+    faults: Array, names: Sequence[str], flip_pairs: Sequence[Sequence[int]]
+) -> str:
     """Return the option that leaves out the keypoints with most faults (N, K), if it is needed."""
+
+    def count_poses(is_kept: Array) -> int:
+        return int((~faults[:, is_kept].any(axis=1)).sum())
+
     is_kept = np.ones(len(names), bool)
-    for worst in np.argsort(-faults.sum(axis=0), kind="stable")[:-1]:
-        count = int((~faults[:, is_kept].any(axis=1)).sum())
-        if count >= MIN_KEPT_SHARE * len(faults):
-            # an unquoted number would be a position
-            kept = (
-                name if name.isidentifier() else repr(name) for name in compress(names, is_kept)
-            )
-            option = shell.quote(f"data.prior.select={','.join(kept)}")
-            return "" if is_kept.all() else f"To use {count} poses, add {option}"
+    for worst in np.argsort(-faults.sum(axis=0), kind="stable"):
+        if count_poses(is_kept) >= MIN_KEPT_SHARE * len(faults):
+            break
         is_kept[worst] = False
-    return ""
+    if is_kept.all() or is_kept.sum() < 2:
+        return ""
+    is_paired = is_kept.copy()
+    for pair in map(list, flip_pairs):
+        is_paired[pair] = is_kept[pair].all()
+    if is_paired.sum() > MIN_PAIRED_SHARE * is_kept.sum():
+        is_kept = is_paired
+    # an unquoted number would be a position
+    kept = (name if name.isidentifier() else repr(name) for name in compress(names, is_kept))
+    option = shell.quote(f"data.prior.select={','.join(kept)}")
+    return f"To use {count_poses(is_kept)} poses, add {option}"

@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.formats.detect_format import find_export
 from components.data.formats.labels import Labels, make_labels
+from components.data.formats.landmark_dumps import ADVICE, is_landmark_dump
 from components.data.formats.limits import check_shape
 from components.data.formats.openpose import is_openpose, read_openpose
 from components.data.formats.skeleton_file import SKELETON_FILE
@@ -23,6 +24,8 @@ from registry.findings import Finding
 
 # Of files that differ only in these, as DeepLabCut's table and its HDF5 file do, the first is read.
 POSE_SUFFIXES = (".csv", ".tsv", ".json", ".xml", ".slp", ".h5", ".hdf5", ".npz", ".nwb")
+# Beside other poses, such files are rather a calibration or a log.
+FALLBACK_SUFFIXES = (".npy", ".jsonl", ".ndjson")
 
 
 def find_pose_files(sources: Sequence[str], remarks: list[str]) -> list[Path]:
@@ -55,7 +58,8 @@ def _list_folder(folder: Path, remarks: list[str]) -> list[Path]:
         if not any(part.startswith(".") for part in file.relative_to(folder).parts)
     ]
     by_stem: dict[Path, Path] = {}
-    for suffix in reversed(POSE_SUFFIXES):
+    has_poses = any(file.suffix.lower() in POSE_SUFFIXES for file in files)
+    for suffix in reversed(POSE_SUFFIXES if has_poses else FALLBACK_SUFFIXES):
         by_stem |= {file.with_suffix(""): file for file in files if file.suffix.lower() == suffix}
     others = [file for file in files if file.with_suffix("") not in by_stem]
     others = [file for file in others if not (is_image(file) or is_video(file))]
@@ -75,14 +79,26 @@ def read_pose_files(
     frames = dict.fromkeys(filter(is_openpose, files))
     if frames:
         labels = read_openpose(list(frames))
-        if num_empty := len(frames) - len(labels.frames):
-            remarks.append(
-                f"left out: {num_empty} of the {len(frames)} files of OpenPose, which show nobody"
-            )
+        remarks += labels.notes
         yield str(next(iter(frames)).parent), labels
+    empty = []
     for file in files:
-        if file not in frames:
-            yield str(file), read(str(file))
+        if file in frames:
+            continue
+        labels = read(str(file))
+        if not labels.has_points.any() and is_landmark_dump(file):
+            empty.append(file)
+        else:
+            yield str(file), labels
+    if len(empty) == len(files):
+        raise ValueError(
+            f"'{empty[0]}' has no landmarks, and is not a file of COCO or OpenPose. {ADVICE}"
+        )
+    if empty:
+        remarks.append(
+            f"left out: {len(empty)} of the {len(files)} files, in which no landmarks were found, "
+            f"such as '{empty[0]}'"
+        )
 
 
 def join_poses(parts: Mapping[str, Labels], remarks: list[str]) -> Labels:
