@@ -18,16 +18,18 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - name: Make the links of the wheel's description absolute
+        run: python tools/docs/link_release.py "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$GITHUB_REF_NAME"
       - run: python -m pip wheel --no-deps --wheel-dir dist .
       - name: Check that the wheel has the version of the tag
         run: test -f "dist/keypoint_zoo-${GITHUB_REF_NAME#v}-py3-none-any.whl"
       - run: python -m pip install -e '.[docs]'
       - run: mkdocs build --strict --site-dir site
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: wheel
           path: dist
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: site
 
@@ -39,7 +41,7 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: wheel
           path: dist
@@ -54,4 +56,4 @@ jobs:
       id-token: write
       pages: write
     steps:
-      - uses: actions/deploy-pages@v4
+      - uses: actions/deploy-pages@v5
