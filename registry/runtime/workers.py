@@ -32,6 +32,11 @@ def count_usable_cores() -> int:
 def count_granted_cores() -> int:
     """Return the usable cores, or fewer if a container has a quota."""
     quotas = [math.ceil(quota / period) for quota, period in _iter_limits("cpu.max")]
+    with contextlib.suppress(OSError, ValueError):  # version 1 of cgroups
+        quota = int((CGROUP_ROOT / "cpu/cpu.cfs_quota_us").read_bytes())
+        period = int((CGROUP_ROOT / "cpu/cpu.cfs_period_us").read_bytes())
+        if quota > 0:
+            quotas.append(math.ceil(quota / period))
     return min([count_usable_cores(), *quotas])
 
 

@@ -3,14 +3,19 @@
 OpenMP's threads meet after every operation, and by default they spin while they wait. If another
 program takes the core of one of them, the others spin in vain, and a step can take twenty times
 as long as with one thread.
+
+Nothing here imports `registry`, with which NumPy would start its threads before they are counted.
 """
 
 from __future__ import annotations
 
+import math
 import os
+import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 
 from zoo.cli.output import notice
 
@@ -18,7 +23,10 @@ from zoo.cli.output import notice
 AUTOMATIC_VARIABLE = "KEYPOINT_ZOO_AUTOMATIC_THREADS"
 COUNT_VARIABLES = ("OMP_NUM_THREADS", "MKL_NUM_THREADS")
 # The processes of a launcher start together, and would take each other for other programs.
-LAUNCHER_VARIABLES = ("WORLD_SIZE", "SLURM_PROCID", "OMPI_COMM_WORLD_SIZE", "PMI_SIZE")
+LAUNCHER_VARIABLES = ("WORLD_SIZE", "SLURM_STEP_NUM_TASKS", "OMPI_COMM_WORLD_SIZE", "PMI_SIZE")
+CGROUP_ROOT = Path("/sys/fs/cgroup")  # in a container, its own group
+# the quota and its period, in versions 2 and 1 of cgroups
+QUOTA_FILES = (("cpu.max",), ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"))
 # About a millisecond, which bridges the gap between two operations. A thirtieth of it made a step
 # on idle cores a quarter slower.
 SHORT_WAITS = {"GOMP_SPINCOUNT": "30000", "KMP_BLOCKTIME": "1"}
@@ -43,10 +51,19 @@ def configure_threads() -> Iterator[None]:
 
 def _choose_variables() -> dict[str, str]:
     variables = {} if _is_any_set("OMP_WAIT_POLICY", *SHORT_WAITS) else dict(SHORT_WAITS)
-    if _is_any_set(*COUNT_VARIABLES, *LAUNCHER_VARIABLES):
+    is_one_of_several = any(
+        os.environ.get(name, "") not in ("", "1") for name in LAUNCHER_VARIABLES
+    )
+    if is_one_of_several or _is_any_set(*COUNT_VARIABLES):
         return variables
     variables[AUTOMATIC_VARIABLE] = str(os.getpid())
-    if (count := limit_threads(_measure_loads())) is not None:
+    loads = _measure_loads()
+    physical = _count_physical_cores() or len(loads)
+    granted = min(len(loads), _read_quota() or physical)
+    if granted < physical:  # torch knows nothing of a quota
+        variables["OMP_NUM_THREADS"] = str(granted)
+    count = limit_threads(loads, physical)
+    if count is not None and count < granted:
         variables["OMP_NUM_THREADS"] = str(count)
         notice(
             f"the machine is busy, so this takes {count} thread(s); OMP_NUM_THREADS overrides it"
@@ -54,17 +71,41 @@ def _choose_variables() -> dict[str, str]:
     return variables
 
 
-def limit_threads(loads: list[float]) -> int | None:
+def limit_threads(loads: list[float], physical_cores: int | None = None) -> int | None:
     """Return the number of idle cores if at least half are busy, and otherwise None.
 
     The number of threads changes how sums are rounded, so a lighter load does not change it.
 
     Args:
         loads: for each logical core, the share of its time that other programs use.
+        physical_cores: those that torch would use; by default as many as there are loads.
     """
-    if len(loads) < 2 or sum(loads) < MIN_BUSY_SHARE * len(loads):
+    cores = min(physical_cores or len(loads), len(loads))
+    if cores < 2 or sum(loads) < MIN_BUSY_SHARE * cores:
         return None
-    return max(round(len(loads) - sum(loads)), 1)
+    return max(round(cores - sum(loads)), 1)
+
+
+def _count_physical_cores() -> int | None:
+    """Return the cores that torch counts: no hyperthreads, and on Apple silicon the fast ones."""
+    import psutil
+
+    if sys.platform == "darwin":
+        command = ["/usr/sbin/sysctl", "-n", "hw.perflevel0.physicalcpu"]
+        with suppress(OSError, ValueError):
+            return int(subprocess.run(command, capture_output=True, check=False).stdout)
+    count: int | None = psutil.cpu_count(logical=False)
+    return count
+
+
+def _read_quota() -> int | None:
+    """Return the number of cores to which a container is limited, if it is."""
+    for names in QUOTA_FILES:
+        with suppress(OSError, ValueError):  # "max" stands for no limit, and so does -1
+            words = b" ".join((CGROUP_ROOT / name).read_bytes() for name in names).split()
+            quota, period = map(int, words)
+            return math.ceil(quota / period) if quota > 0 else None
+    return None
 
 
 def _measure_loads() -> list[float]:
@@ -74,7 +115,8 @@ def _measure_loads() -> list[float]:
     percentages = psutil.cpu_percent(LOAD_SECONDS, percpu=True)
     if hasattr(os, "sched_getaffinity"):
         allowed = os.sched_getaffinity(0)
-        percentages = [each for core, each in enumerate(percentages) if core in allowed] or [0.0]
+        # A container may list fewer cores, or number them otherwise.
+        percentages = [percentages[core] if core < len(percentages) else 0.0 for core in allowed]
     return [each / 100 for each in percentages]
 
 
