@@ -82,7 +82,7 @@ class HubUnreachableError(ZooError, ConnectionError, code=NETWORK):
 
 
 class DownloadError(ZooError, ConnectionError, code=NETWORK):
-    """An address does not give the whole checkpoint."""
+    """An address does not give the whole file."""
 
 
 class IntegrityError(ZooError):

@@ -20,12 +20,23 @@ class Handler(BaseHTTPRequestHandler):
             self.send_error(404)
             return
         content, length = answer if isinstance(answer, tuple) else (answer, len(answer))
-        self.send_response(200)
+        start = (
+            int(self.headers.get("Range", "0").removeprefix("bytes=").rstrip("-"))
+            * self.server.has_ranges
+        )
+        if start and start >= length:
+            self.send_error(416)
+            return
+        self.server.starts.append(start)
+        self.send_response(206 if start else 200)
+        self.send_header("ETag", self.server.etag)
+        if start:
+            self.send_header("Content-Range", f"bytes {start}-{length - 1}/{length}")
         if length is not None:
-            self.send_header("Content-Length", str(length))
+            self.send_header("Content-Length", str(length - start))
         self.end_headers()
         with suppress(ConnectionError):
-            self.wfile.write(content)
+            self.wfile.write(content[start:])
 
     def log_message(self, *_):
         pass
@@ -38,6 +49,9 @@ def serve_files():
         server.url = f"http://127.0.0.1:{server.server_port}"
         server.files = {}
         server.requests = []
+        server.starts = []  # the first byte of each answer
+        server.has_ranges = True
+        server.etag = '"1"'
         Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield server

@@ -59,6 +59,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="CHECKPOINT",
         help="continue from last.pth in the work dir, or from this checkpoint",
     )
+    parser.add_argument(
+        "--download",
+        action="store_true",
+        help="accept the terms of Simplified Human3.6M, and fetch it if the config lacks it",
+    )
     parser.add_argument("--amp", action="store_true", help="autocast to bfloat16")
     parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
@@ -76,6 +81,7 @@ def run(
     cfg_options: Sequence[str],
     device: str | None = None,
     rehearse: str | None = None,
+    download: bool = False,
 ) -> CommandResult:
     """Run the command."""
     from registry.config.loader import load_config
@@ -98,6 +104,7 @@ def run(
             work_dir=folder,
             resume=resume,
             rehearse=clips,
+            download=download,
             device=device,
             launcher=launcher,
             verbose=False,

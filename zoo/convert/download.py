@@ -1,10 +1,10 @@
-"""Downloading a checkpoint over HTTP, whole or not at all."""
+"""Downloading a file over HTTP, whole or not at all."""
 
 from __future__ import annotations
 
-import hashlib
 import re
 import zlib
+from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -15,12 +15,13 @@ from zipfile import BadZipFile, ZipFile
 
 from registry.io import downloads
 from registry.io.atomic import translate_disk_errors
+from registry.io.folders import sha256
 from registry.runtime.progress import progress_bar, write_line
 from zoo.errors import DownloadError
 from zoo.package.schema import LIBRARY_VERSION
 
 MEGABYTE = 10**6
-MAX_BYTES = 8000 * MEGABYTE  # the largest known download has 900 MB
+MAX_BYTES = 8000 * MEGABYTE  # the largest known checkpoint has 900 MB
 WEB_PAGE = re.compile(rb"(\xef\xbb\xbf)?\s*<(!doctype|!--|html|head|body|\?xml)", re.IGNORECASE)
 ZIP_MAGIC = b"PK\x03\x04"
 ZIP_ERRORS = (BadZipFile, EOFError, RuntimeError, ValueError, zlib.error)
@@ -37,10 +38,14 @@ def public_url(url: str) -> str:
     return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
 
 
-def download(url: str, folder: Path) -> Path:
+def download(url: str, folder: Path, *, max_bytes: int | None = None) -> Path:
     """Download a file into a folder, under the name that its address ends with, and return it.
 
-    An address that ends with ``#sha256=DIGEST`` must give a file with that digest.
+    Args:
+        url: if it ends with ``#sha256=DIGEST``, it must give a file with that digest.
+        folder: for this address alone. What an earlier call has left there is not fetched again,
+            if it is whole or the server can continue it.
+        max_bytes: a larger file is refused; by default `MAX_BYTES`.
 
     Raises:
         DownloadError: the server gives no answer, a web page, or a cut or damaged file.
@@ -49,28 +54,69 @@ def download(url: str, folder: Path) -> Path:
     parts = urlsplit(url)
     name = re.sub(r"[^\w.-]", "_", unquote(parts.path).rpartition("/")[2]).strip(".")
     file = folder / (name or "checkpoint")
-    write_line(f"downloading {public_url(url)}")
     try:
-        with _open(url) as response:
-            digest = _receive(response, file)
+        if not file.exists():
+            write_line(f"downloading {public_url(url)}")
+            _fetch(url, file, max_bytes or MAX_BYTES)
         for expected in parse_qs(parts.fragment).get("sha256", ()):
-            if digest != expected.lower():
+            if (digest := sha256(file)) != expected.lower():
                 raise DownloadError(f"its sha256 is {digest} instead of {expected}. Do not use it.")
         if _is_damaged_zip(file):
             raise DownloadError("the file arrived cut or damaged. Try again.")
     except DownloadError as error:
+        file.unlink(missing_ok=True)
         raise DownloadError(f"cannot download {public_url(url)}: {error}") from error
     return file
 
 
-def _open(url: str) -> Any:
+def _fetch(url: str, file: Path, max_bytes: int) -> None:
+    """Fetch the rest of a file, or all of it if the server has another version or no ranges."""
+    partial = file.with_name(f"{file.name}.partial")
+    version_file = file.with_name(f"{file.name}.version")
+    start = partial.stat().st_size if partial.exists() and version_file.exists() else 0
+    response = _open(url, start)
+    if response.status == HTTPStatus.PARTIAL_CONTENT:
+        is_rest = response.headers.get("Content-Range", "").startswith(f"bytes {start}-")
+        if not (start and is_rest and _get_version(response) == version_file.read_bytes()):
+            response.close()
+            response = _open(url)
+            start = 0
+    else:
+        start = 0
+    with response:
+        if not start:
+            partial.unlink(missing_ok=True)
+            with translate_disk_errors(version_file):
+                version_file.write_bytes(_get_version(response))
+        _receive(response, partial, start, max_bytes)
+    partial.replace(file)
+    version_file.unlink()
+
+
+def _get_total(response: Any) -> int | None:
+    """Return the size of the whole file if the server states it, before the body is read."""
+    stated = response.headers.get("Content-Range", "").rpartition("/")[2]
+    return int(stated) if stated.isdecimal() else getattr(response, "length", None)
+
+
+def _get_version(response: Any) -> bytes:
+    stamp = response.headers.get("ETag") or response.headers.get("Last-Modified")
+    return f"{_get_total(response)} {stamp}".encode()
+
+
+def _open(url: str, start: int = 0) -> Any:
+    headers = {"User-Agent": f"keypoint-zoo/{LIBRARY_VERSION}"}
+    if start:
+        headers["Range"] = f"bytes={start}-"
     try:
-        request = Request(url, headers={"User-Agent": f"keypoint-zoo/{LIBRARY_VERSION}"})
+        request = Request(url, headers=headers)
         return downloads.call_with_timeout(
             lambda: urlopen(request, timeout=downloads.STALL_SECONDS)
         )
     except HTTPError as error:
         error.close()
+        if start and error.code == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+            return _open(url)
         raise DownloadError(
             f"the server answers {error.code} {error.reason}. Check the address in a browser."
         ) from error
@@ -79,31 +125,30 @@ def _open(url: str) -> Any:
         raise DownloadError(f"{reason}. Check the address and your connection.") from error
 
 
-def _receive(response: Any, file: Path) -> str:
-    """Write the body of a response to a file, and return its sha256."""
-    total = getattr(response, "length", None)  # None unless the server states it
+def _receive(response: Any, file: Path, size: int, max_bytes: int) -> None:
+    """Append the body of a response to a file that has ``size`` bytes."""
+    total = _get_total(response)
     megabytes = -(-total // MEGABYTE) if total else None
-    digest = hashlib.sha256()
-    size = 0
-    with file.open("wb") as out, progress_bar(megabytes, file.name, "MB") as progress:
+    with (
+        translate_disk_errors(file),
+        file.open("ab") as out,
+        progress_bar(megabytes, file.stem, "MB", start=size // MEGABYTE) as progress,
+    ):
         while chunk := _read_chunk(response):
             if not size and WEB_PAGE.match(chunk):
                 raise DownloadError(
-                    "the answer is a web page, not a checkpoint. Fetch the file with a browser, "
-                    "and give its path to `keypoint-zoo convert`."
+                    "the answer is a web page. Fetch the file with a browser; `keypoint-zoo "
+                    "convert` takes the path of a checkpoint."
                 )
             size += len(chunk)
-            if max(size, total or 0) > MAX_BYTES:
-                raise DownloadError(f"it has over {MAX_BYTES // MEGABYTE} MB. Check the address.")
-            with translate_disk_errors(file):
-                out.write(chunk)
-            digest.update(chunk)
+            if max(size, total or 0) > max_bytes:
+                raise DownloadError(f"it has over {max_bytes // MEGABYTE} MB. Check the address.")
+            out.write(chunk)
             progress.update()
     if total and size < total:
         raise DownloadError(f"the answer was cut after {size:,} of {total:,} bytes. Try again.")
     if not size:
         raise DownloadError("the answer is empty. Try again.")
-    return digest.hexdigest()
 
 
 def _read_chunk(response: Any) -> bytes:

@@ -33,6 +33,7 @@ from registry.training.work_dir import default_work_dir, parse_resume
 from registry.type_aliases import PathLike
 from zoo.evaluation.scores import Scores
 from zoo.formatting import format_number
+from zoo.training.dataset_download import fetch_missing_data
 from zoo.training.initial_weights import initial_weights
 from zoo.training.installed_start import with_installed_start
 from zoo.training.recipe_training import join_frozen_parts, train_recipe
@@ -89,6 +90,7 @@ def train(
     options: Mapping[str, Any] | None = None,
     resume: bool | PathLike | None = False,
     rehearse: bool | PathLike | None = False,
+    download: bool = False,
     amp: bool = False,
     device: str | torch.device | None = None,
     precision: str | None = None,
@@ -107,6 +109,8 @@ def train(
         resume: True continues the run in ``work_dir``, if there is one, and only scores a finished
             one again. A path names the checkpoint or the run to continue.
         rehearse: make a short run at full size, on generated figures (True) or on these clips.
+        download: accept the terms of Simplified Human3.6M, and fetch it if the config needs it and
+            its folder is absent or empty. Otherwise a terminal asks first.
         amp: autocast to bfloat16.
         device: ``cpu``, ``cuda``, ``cuda:N`` or ``mps``; by default, a GPU if one works.
         precision: of frozen networks, see :func:`zoo.use_precision`.
@@ -116,6 +120,7 @@ def train(
     Raises:
         ConfigError: the config or the data are wrong, or the folder holds a run that is not to be
             resumed. Nothing has been trained.
+        ZooError: a download is cut off or damaged.
         FloatingPointError: a loss or a gradient is not finite.
         KeyboardInterrupt: training was stopped, and has written its checkpoint.
 
@@ -136,6 +141,7 @@ def train(
             result = _run_recipe(cfg, folder, start, launcher)
         else:
             init_distributed(launcher)  # all processes must choose the same config
+            fetch_missing_data(cfg, has_consent=download)
             job = train_and_evaluate(
                 with_installed_start(cfg, folder, start),
                 folder,
