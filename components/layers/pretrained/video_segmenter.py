@@ -6,6 +6,7 @@ Its paper is Ravi et al., SAM 2: Segment Anything in Images and Videos, 2024.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 from typing import Any
 
 import torch
@@ -48,6 +49,7 @@ class VideoSegmenter:
             self.model = load_model(Sam2VideoModel, folder, resize_config(config, self.image_size))
         if self.model.device.type == "cpu":
             self.model.num_maskmem = min(CPU_MEMORIES, self.model.num_maskmem)
+        _cache_position_embeddings(self.model.vision_encoder)
         self._session: Any = None
 
     def start(self, image: Array, corners: Sequence[Array], points: Sequence[Array]) -> Array:
@@ -91,3 +93,11 @@ class VideoSegmenter:
         forgotten = step - self.model.config.max_object_pointers_in_encoder
         session.output_dict_per_obj[OBJECT]["non_cond_frame_outputs"].pop(forgotten, None)
         return logits.cpu().numpy()
+
+
+def _cache_position_embeddings(encoder: Any) -> None:
+    """Compute these once for each size; the library spends a tenth of each step on them."""
+    sines = encoder.neck.position_encoding
+    sines.forward = cache(sines.forward)
+    if hasattr(encoder.backbone, "_get_pos_embed"):
+        encoder.backbone._get_pos_embed = cache(encoder.backbone._get_pos_embed)
