@@ -14,6 +14,8 @@ from contextvars import ContextVar
 from functools import partial
 from typing import Any, Literal, cast
 
+from registry.advice import reword
+
 Severity = Literal["info", "note", "warning", "error"]
 
 _collected: ContextVar[list[Finding] | None] = ContextVar("collected", default=None)
@@ -70,6 +72,13 @@ class Finding(str):
 class KeypointZooWarning(UserWarning):
     """The class of the library's warnings, for ``warnings.filterwarnings``."""
 
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
+        self._message = reword(super().__str__())
+
+    def __str__(self) -> str:
+        return self._message
+
     @property
     def finding(self) -> Finding:
         """What was found."""
@@ -100,10 +109,10 @@ def with_origin(note: str, origin: object, code: str, severity: Severity = "warn
 def format_line(note: str) -> str:
     """Return the line that shows a finding or plain text, and tell `collect_findings` of it."""
     if not isinstance(note, Finding):
-        return note
+        return reword(note)
     if (collected := _collected.get()) is not None:
         collected.append(note)
-    return note.line
+    return reword(note.line)
 
 
 @contextmanager

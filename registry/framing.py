@@ -15,6 +15,7 @@ from registry.typecheck import is_shipped
 Framing = dict[str, Any]
 
 FRAMING_KEY = "preprocess"  # of a checkpoint
+CROP_KEY = "crop_at_inference"  # of the record, and of the section ``data``
 WHITE = (255, 255, 255)  # behind transparent pixels, unless a model has learned otherwise
 STORED = "stored"  # as a background: the colours that a file holds under its transparent pixels
 FIT_MODES = ("stretch", "pad", "crop")

@@ -67,9 +67,12 @@ if TYPE_CHECKING:
     from zoo.models.publishing.save import save as save
     from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
+    from zoo.results.masks import Masks as Masks
     from zoo.results.tracks import Tracks as Tracks
     from zoo.training.compare import compare as compare
     from zoo.training.initial_weights import initial_weights as initial_weights
+    from zoo.training.prepare import PreparedSet as PreparedSet
+    from zoo.training.prepare import prepare as prepare
     from zoo.training.train import train as train
 
 __version__ = _LIBRARY_VERSION
@@ -78,7 +81,9 @@ __version__ = _LIBRARY_VERSION
 _LAZY_IMPORTS = {
     "KeypointZooWarning": "registry.findings",
     "LivePredictor": "zoo.inference.live",
+    "Masks": "zoo.results.masks",
     "Model": "zoo.models.model",
+    "PreparedSet": "zoo.training.prepare",
     "Tracks": "zoo.results.tracks",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
@@ -94,6 +99,7 @@ _LAZY_IMPORTS = {
     "load": "zoo.models.load",
     "predict": "zoo.inference.predict",
     "predict_recordings": "zoo.inference.predict",
+    "prepare": "zoo.training.prepare",
     "pull": "zoo.models.pull",
     "push": "zoo.models.publishing.publish",
     "save": "zoo.models.publishing.save",

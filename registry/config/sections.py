@@ -22,6 +22,7 @@ from registry.typecheck import Part, check_arguments
 
 
 @accepts_old_names
+@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Data:
     """The ``data`` section.
@@ -46,6 +47,8 @@ class Data:
             that is an error. One whose files an option names (``data.test.root=``) is required.
         transforms: batch transforms of the training batches, in order.
         workers: DataLoader workers; 0 loads in the training process.
+        crop_at_inference: if ``train`` holds crops around a subject, ``predict`` crops recordings
+            likewise without being told.
     """
 
     train: Part | None = None
@@ -60,6 +63,7 @@ class Data:
     optional: Sequence[Literal["fit", "test"]] = ()
     transforms: Sequence[Part] = ()
     workers: int = 0
+    crop_at_inference: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,7 +20,7 @@ from components.data.media.video import (
 )
 from registry.runtime.progress import track_progress
 from zoo.annotate.serving import SerialSession, encode_jpeg
-from zoo.results.overlays import TRAIL_FRAMES
+from zoo.results.drawing import TRAIL_FRAMES
 from zoo.results.result_files import ResultFiles
 from zoo.results.tracks import Tracks
 

@@ -10,6 +10,8 @@ from pathlib import Path
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.inheritance import BASE_KEY
 
+NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
+
 
 def find_configs_with(value: str, folders: Iterable[Path] = (SHIPPED_CONFIG_DIR,)) -> list[str]:
     """Return the names of the Python configs in which a string is a value, also by inheritance."""

@@ -175,6 +175,9 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
             options = _parsed(args)
             if args[0] not in COMMANDS_WITHOUT_THREADS:
                 stack.enter_context(configure_threads())
+                from registry.advice import advise_for  # lazy: NumPy must see these threads
+
+                stack.enter_context(advise_for({}))
             run, json_file = options.pop("run"), options.pop("json")
             if isinstance(json_file, str):
                 from registry.io.folders import check_not_input

@@ -54,9 +54,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", required=True, metavar="DIR", help="folder for the results")
     parser.add_argument(
         "--crop",
-        action="store_true",
+        action=argparse.BooleanOptionalAction,
         help="first crop to the subjects, as `prepare video` does; a model needs this if it was "
-        "trained on such crops and has no detector",
+        "trained on such crops and has no detector; one of discovery_pose does so by default",
     )
     parser.add_argument("--finder", **FINDER_OPTION)
     parser.add_argument("--subject", **SUBJECT_OPTION)
@@ -101,6 +101,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         dest="formats",
         metavar="FORMAT",
         help="also write these formats, listed above",
+    )
+    parser.add_argument(
+        "--masks", action="store_true", help="also write NAME_masks, with a PNG file for each frame"
+    )
+    parser.add_argument(
+        "--cutout",
+        nargs="?",
+        const="webm",
+        choices=("webm", "mov", "png"),
+        help="also write NAME_cutout, the subject on a transparent background; default: webm",
     )
     parser.add_argument(
         "--fps",

@@ -29,10 +29,8 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import hashlib
 import os
 import textwrap
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -48,14 +46,12 @@ from zoo.cli.output import (
     format_table,
     notice,
 )
-from zoo.errors import FAILED
+from zoo.errors import FAILED, OK
 
 if TYPE_CHECKING:
-    from components.data.store.reader import FrameStore
+    from zoo.training.prepare import PreparedSet
 
-NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
-DIGEST_LENGTH = 12
-MAX_LISTED_SKIPS = 5
+JSON_KEYS = ("folder", "clips", "frames", "new", "skipped")
 VIDEO_FLAGS = ("regions", "finder", "subject", "masks")
 DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", *VIDEO_FLAGS)
 FLOW_FLAGS = ("estimator", "weights", "data", "cfg_options")
@@ -149,18 +145,12 @@ def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> C
     inapplicable = DATASET_FLAGS if name == "flow" else FLOW_FLAGS
     if given := [option for option in inapplicable if options.pop(option) is not None]:
         raise UsageError(f"prepare {name} takes no --{given[0].replace('_', '-')}.")
-    for flag in VIDEO_FLAGS:
-        if options.get(flag) is not None and name != "video":
-            raise UsageError(f"prepare {name} takes no --{flag}; only prepare video does.")
     provided = {option: value for option, value in options.items() if value is not None}
     if name == "flow":
         return _prepare_flow(paths, **provided)
     if name != "video" and "device" in provided:
         raise UsageError(f"prepare {name} takes no --device.")
-    from components.data.store.recordings import use_named_device
-
-    with use_named_device(provided.pop("device", None)):
-        return _prepare_dataset(name, paths, **provided)
+    return _prepare_dataset(name, paths, **provided)
 
 
 @contextlib.contextmanager
@@ -196,30 +186,16 @@ def _prepare_dataset(
     name: str,
     paths: Sequence[str],
     raw: Sequence[str] = (),
-    out: str | None = None,
-    size: int | None = None,
-    fit: str = "stretch",
-    workers: int | None = None,
     set: Sequence[str] = (),
-    launcher: str = "none",
-    regions: str | None = None,
-    finder: str | None = None,
     subject: str | None = None,
-    masks: str | None = None,
+    **arguments: Any,
 ) -> CommandResult:
-    from components.data.formats.regions import read_regions
-    from components.data.store.label_checks import check_labels
-    from components.data.store.reader import FrameStore
-    from components.data.store.writer import prepare
-    from components.data.subjects.find import FILE_FINDER, PREPARE_AGAIN_HINT, finder_config
     from components.data.subjects.selection import SEPARATOR, parse_selection
-    from registry.build import build
-    from registry.config.options import format_option, parse_options
-    from registry.findings import Finding, as_finding, show
-    from registry.runtime import shell
+    from registry.config.options import parse_options
     from registry.runtime.workers import count_granted_cores
     from registry.subjects import PROMPT_FORMS
-    from registry.wording import format_count
+    from zoo.catalog.config_search import NATIVE_DATASETS
+    from zoo.training.prepare import LabelError, prepare
 
     inputs = [*paths, *raw]
     if not inputs:
@@ -229,131 +205,44 @@ def _prepare_dataset(
     for path in inputs if subject else ():  # the rest of `--subject 10 20` looks like a file
         if path.strip(",").isdecimal() and not os.path.exists(path):
             raise UsageError(f"'{subject} {path}' is no point and no box. Give {PROMPT_FORMS}.")
-    if name == "video" and (missing := [path for path in inputs if not os.path.exists(path)]):
-        where = "" if os.path.isabs(missing[0]) else f" in the current folder, {os.getcwd()}"
-        raise FileNotFoundError(
-            f"there is no '{missing[0]}'{where}. Give the path of a video or of a folder of "
-            "frames, in quotes if it has spaces."
-        )
+    arguments.setdefault("workers", count_granted_cores())
+    arguments["options"] = parse_options(set, "--set")
+    status = OK
+    try:
+        with _explain_resuming():
+            prepared = prepare(inputs, reader=name, subject=subject, verbose=False, **arguments)
+    except LabelError as error:
+        prepared = error.prepared
+        status = FAILED
     if name in NATIVE_DATASETS:
-        from components.data.sources.native_datasets import link_native_dataset
-
-        folder = Path(out or f"data/{name}")
-        lines = link_native_dataset(name, inputs[0], folder)
-        return CommandResult(
-            {"folder": folder, "parts": lines}, [f"{folder}: {text}" for text in lines]
-        )
-    reader_options = parse_options(set, "--set")
-    if name == "video" and isinstance(file := regions or reader_options.get("regions"), str):
-        # The set records the content, so that it notices another one under the same name.
-        reader_options["regions"] = read_regions(file).to_dict()
-    set_finder = reader_options.get("finder")
-    if name == "video" and (chosen := finder or set_finder):
-        reader_options["finder"] = finder_config(chosen)
-        if set_finder and finder_config(set_finder) != reader_options["finder"]:
-            message = "--set finder=... is ignored, since --finder {finder} is given too."
-            show(Finding("ignored_option", message, option="--set finder", finder=finder))
-    if masks is not None:
-        if "finder" in reader_options:
-            raise UsageError("--masks and --finder both give the masks. Leave out one.")
-        reader_options["finder"] = {"type": FILE_FINDER, "folder": os.path.abspath(masks)}
-    if subject is not None:
-        reader_options["subject"] = subject
-    reader = build(
-        {
-            "type": f"readers/{name}",
-            "raw": inputs[0] if len(inputs) == 1 else inputs,
-            **reader_options,
-        },
-        name,
-        "readers",
-    )
-    folder = Path(out or f"data/{name}")
-    origin = {"reader": name, "options": reader_options}
-    if masks is not None:  # so that the set notices when they change
-        origin["masks"] = _digest_masks(Path(masks))
-    with _explain_resuming():
-        result = prepare(
-            reader,
-            folder,
-            origin=origin,
-            image_size=size,
-            fit=fit,
-            workers=count_granted_cores() if workers is None else workers,
-            launcher=launcher,
-        )
-    if not result.clips:  # one of several processes
+        lines = [f"{prepared}: {text}" for text in prepared.summary]
+        return CommandResult({"folder": prepared.folder, "parts": prepared.summary}, lines)
+    if not prepared.clips:  # one of several processes
         return CommandResult(None, [])
-    document = {"folder": folder, **result._asdict()}
-    clips = f"{format_count(result.clips, 'clip')}, {result.new} new"
-    lines = [f"{folder}: {format_count(result.frames, 'frame')} in {clips}"]
-    if result.skipped:
-        # a public dataset may lack thousands of clips; the user's own files are all named
-        listed = result.skipped if reader.own_recordings else result.skipped[:MAX_LISTED_SKIPS]
-        ending = ":" if len(listed) == len(result.skipped) else ", such as"
-        lines.append(f"{len(result.skipped)} left out{ending}")
-        lines += [f"  {file}: {reason}" for file, reason in listed]
-    store = FrameStore(folder)
-    if reader.own_recordings and reader.keypoint_names:
-        lines.append(
-            f"labelled frames: {len(store.labelled)}; keypoints: {len(store.keypoint_names)}"
-        )
-    lines += _describe_finders(store)
-    findings = check_labels(store)
-    notes = [as_finding(note, "reader_note", "info") for note in reader.notes]
-    lines += notes
-    if any(note.values.get("subject_hint") for note in notes):
-        lines.append(PREPARE_AGAIN_HINT)
-    lines += findings
+    document = {key: getattr(prepared, key) for key in JSON_KEYS}
     document["label_findings"] = [
-        {"message": finding, "is_error": finding.severity == "error"} for finding in findings
+        {"message": finding, "is_error": finding.severity == "error"}
+        for finding in prepared.label_findings
     ]
-    if any(finding.severity == "error" for finding in findings):
-        return CommandResult(document, lines, FAILED)
-    if reader.own_recordings:  # also without new clips: labels may differ, or a call was killed
-        from components.data.store.contact_sheets import write_contact_sheets
-        from registry.io.folders import claim_folder
-
-        with claim_folder(folder):
-            sheets = write_contact_sheets(folder)
-        more = f" and {len(sheets) - 1} more" if len(sheets) > 1 else ""
-        lines.append(f"check that the pictures show the whole subject: {sheets[0]}{more}")
-        if reader.keypoint_names:
-            words = [str(folder), "--out", f"work_dirs/{folder.name}"]
-            lines.append(f"next: keypoint-zoo fit {shell.join(words)}")
-        else:
-            option = format_option("data.train.root", str(folder))
-            lines += [
-                "next, to track body parts that you name, label them in a few frames:",
-                f"  keypoint-zoo annotate {shell.quote(str(folder))} --points nose,tail_base",
-                "or, to discover landmarks without labels (append rotation=180 for a top view):",
-                f"  keypoint-zoo train discovery_pose --cfg-options {option}",
-            ]
-    return CommandResult(document, lines)
+    return CommandResult(document, [*prepared.summary, *_suggest_commands(prepared)], status)
 
 
-def _digest_masks(folder: Path) -> str:
-    """Return a digest of the PNG files in a folder, and of their names, which give the frames."""
-    from registry.io.provenance import digest_files
+def _suggest_commands(prepared: PreparedSet) -> list[str]:
+    from registry.config.options import format_option
+    from registry.runtime import shell
 
-    files = sorted(folder.rglob("*.[pP][nN][gG]"))
-    names = [file.relative_to(folder).as_posix() for file in files]
-    content = ascii([names, digest_files(files)])
-    return hashlib.sha256(content.encode()).hexdigest()[:DIGEST_LENGTH]
-
-
-def _describe_finders(store: FrameStore) -> list[str]:
-    """Return a line for each finder that has found the subject of some clips."""
-    from registry.subjects import describe_supervision
-    from registry.wording import format_count
-
-    findings = filter(None, map(store.finding, range(len(store.lengths))))
-    counts = Counter(finding["finder"].removeprefix("detectors/") for finding in findings)
-    lines = [
-        f"subject finder: {name}, for {format_count(count, 'clip')}"
-        for name, count in counts.items()
+    if not prepared.sheets:  # a public dataset, or wrong labels
+        return []
+    if prepared.keypoint_names:
+        words = [str(prepared), "--out", f"work_dirs/{prepared.folder.name}"]
+        return [f"next: keypoint-zoo fit {shell.join(words)}"]
+    option = format_option("data.train.root", str(prepared))
+    return [
+        "next, to track body parts that you name, label them in a few frames:",
+        f"  keypoint-zoo annotate {shell.quote(str(prepared))} --points nose,tail_base",
+        "or, to discover landmarks without labels (append rotation=180 for a top view):",
+        f"  keypoint-zoo train discovery_pose --cfg-options {option}",
     ]
-    return [*lines, *describe_supervision(store.supervision)]
 
 
 def _list_datasets(name: str | None) -> CommandResult:
@@ -389,6 +278,7 @@ def _list_datasets(name: str | None) -> CommandResult:
 def _dataset_names() -> list[str]:
     """Return the names of the datasets that can be prepared."""
     from registry.roles import READERS
+    from zoo.catalog.config_search import NATIVE_DATASETS
 
     return sorted([*NATIVE_DATASETS, *(name.partition("/")[2] for name in READERS.names())])
 

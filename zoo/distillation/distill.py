@@ -11,6 +11,7 @@ from typing import Any
 
 from components.data.landmark_cache import fingerprint
 from components.data.store.reader import is_prepared
+from registry.advice import public_function
 from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
@@ -47,6 +48,7 @@ MAX_INPUT_SIZE = 128  # of the student
 SIZE_MULTIPLE = 16  # that its U-Net needs
 
 
+@public_function
 def distill(
     teacher: str | Path,
     data: str | Path,
@@ -200,6 +202,8 @@ def _fit_images_as_teacher(cfg: dict[str, Any], model: Model) -> None:
     """Make the datasets pad or crop their images as the teacher's did, unless they say how."""
     assert model.preprocess is not None
     record = model.preprocess.to_record()
+    if model.preprocess.crop_at_inference:
+        cfg["data"].setdefault("crop_at_inference", True)
     is_like_a_set = record.get("padding") == "edge" or record.get("square")
     if is_like_a_set and not is_prepared(cfg["data"]["train"]["root"]):
         message = (

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.evaluation.results_table import align_columns, format_notes, format_results
 from registry.type_aliases import PathLike
@@ -46,6 +47,7 @@ class Scores(list[dict[str, Any]]):
         return self.format()
 
 
+@public_function
 def evaluate(
     ref: PathLike | Model | Poses | ConfigRef,
     data: PathLike | None = None,

@@ -11,6 +11,7 @@ from typing import Any
 
 from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
+from registry.advice import public_function
 from registry.config.options import parse_options
 from registry.errors import ConfigError
 from registry.findings import Finding
@@ -53,6 +54,7 @@ from zoo.models.load import load
 LOG_FILE = "fit.log"
 
 
+@public_function
 def fit(
     data: str | Path,
     out: str | Path = "work_dirs/named",

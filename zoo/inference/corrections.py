@@ -13,6 +13,7 @@ import numpy as np
 
 from components.data.formats.labels import Labels
 from components.data.formats.result_formats import FORMATS
+from registry.assignment import match
 from registry.io.atomic import atomic_write
 from registry.io.folders import sha256
 from registry.runtime.progress import write_line
@@ -69,6 +70,7 @@ def keep_corrections(
         carries_over = _have_same_poses(old, tracks)
         loses_swaps = not carries_over
         if carries_over:
+            tracks = _reorder_masks(tracks, old)
             tracks = replace(
                 tracks, xy=old.xy, scores=old.scores, filled=old.filled, doubtful=old.doubtful
             )
@@ -116,6 +118,19 @@ def _copy_aside(root: Path, stem: str, files: Sequence[str]) -> Path:
         with atomic_write(folder / file) as temporary:
             shutil.copyfile(root / file, temporary)
     return folder
+
+
+def _reorder_masks(tracks: Tracks, corrected: Tracks) -> Tracks:
+    """Give each mask to the individual that has its pose in the corrected tracks."""
+    if tracks.masks is None:
+        return tracks
+    order = np.empty(tracks.xy.shape[:2], int)
+    for t, poses in enumerate(zip(corrected.xy, tracks.xy)):
+        old, new = np.nan_to_num(poses)
+        rows, columns = match(np.abs(old[:, None] - new).sum(axis=(2, 3)))
+        order[t, rows] = columns
+    frames = np.arange(len(order))[:, None]
+    return replace(tracks, masks=tracks._map_points(lambda values: values[frames, order])["masks"])
 
 
 def _have_same_poses(first: Tracks, second: Tracks) -> bool:

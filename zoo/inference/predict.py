@@ -6,45 +6,52 @@ import copy
 import os
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
 import numpy as np
 import torch
-from numpy.typing import NDArray
 
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
-from components.data.store.reader import is_prepared
-from components.data.subjects.selection import parse_selection
+from components.data.subjects.selection import SubjectLike, format_selection
 from components.visualization.images import write_png
+from registry.advice import public_function
 from registry.findings import Finding
-from registry.image_size import as_pair
 from registry.io.folders import LeftOut, claim_file
 from registry.pickles import opens_old_pickles
-from registry.runtime.device import fast_bfloat16, select_device, use_device
+from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.modules import unwrap_model
 from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
+from registry.type_aliases import PathLike
 from zoo.inference.corrections import keep_corrections, read_swaps
+from zoo.inference.masks import check_has_masks, with_masks
 from zoo.inference.predictor import Predictor
+from zoo.inference.sources import (
+    Source,
+    check_source,
+    crop_and_open,
+    needs_crops,
+    open_input,
+    open_temporarily,
+    restrict,
+    should_crop,
+)
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
-from zoo.models.preprocess import ImageLike
-from zoo.models.suitability import warn_if_transparent
-from zoo.recordings.cropping import crop_recording, list_croppable
-from zoo.recordings.in_memory import ImageList, is_path
-from zoo.recordings.inputs import expand_folder_of_videos, open_recordings
+from zoo.recordings.cropping import list_croppable
+from zoo.recordings.in_memory import ImageList
+from zoo.recordings.inputs import expand_folder_of_videos
 from zoo.recordings.recording import Recording, check_exists, recording_name
+from zoo.results.mask_files import MaskFiles
 from zoo.results.output_folder import OutputFolder, without_overlays
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import EarlierResult
 from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.tracks import Tracks
-
-Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
 
 
 @opens_old_pickles
@@ -72,13 +79,16 @@ class PredictionResult:
     worst_region: str = ""  # that of the individual that is found least often, if it is ever absent
     precision: str = EXACT  # the lowest in which a network has computed
     networks: tuple[NetworkPrecision, ...] = ()  # each one's name, precision and the reason
+    masks: Path | None = None  # the folder of PNG files
+    cutout: Path | None = None  # the transparent video, or the folder of its frames
 
 
+@public_function
 def predict(
-    model: Model | str | Path,
+    model: Model | PathLike,
     source: Source,
     *,
-    crop: bool = False,
+    crop: bool | None = None,
     fps: float | None = None,
     min_score: float = 0.0,
     smooth: int = 0,
@@ -91,7 +101,8 @@ def predict(
     fill_gaps: int = 0,
     flow_interval: int | None = None,
     finder: str | Mapping[str, Any] | None = None,
-    subject: str | None = None,
+    subject: SubjectLike | None = None,
+    masks: bool = False,
 ) -> Tracks:
     """Find the landmarks of images or of a video, in their pixels. No result is written to disk.
 
@@ -109,6 +120,8 @@ def predict(
             recordings, use :func:`predict_recordings`.
         crop: first crop to the subjects, for a model that was trained on such crops and has
             no detector. The crops go to a temporary folder; points are in pixels of the frame.
+            By default, only a model whose config has ``data.crop_at_inference`` crops, as one of
+            ``discovery_pose`` does, and never a single image.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
             recording's own timestamps take precedence. Images are decoded over time only with it.
         min_score: points with a lower confidence become NaN.
@@ -132,8 +145,9 @@ def predict(
             them too. That saves time if the model has a backbone. By default, the model's own.
         finder: the name or the config of the subject finder for ``crop``, which it implies. By
             default it is the one that cropped the model's training frames.
-        subject: ``"X,Y"`` or ``"LEFT,TOP,WIDTH,HEIGHT"`` in pixels of the first frame, or with
-            ``@FRAME`` of another. It says which subject to crop, and implies ``crop``.
+        subject: which one to crop, as for :func:`zoo.prepare`; it implies ``crop``.
+        masks: insist on ``Tracks.masks``. Crops and prepared sets bring the subject finder's masks
+            anyway. Where these are missing or rough, a factorized model then draws its own.
 
     Returns:
         :class:`zoo.Tracks` of T frames, N individuals (1 unless several were
@@ -150,8 +164,9 @@ def predict(
         ``tracks = zoo.predict("named-treadmill", "clip.mp4", crop=True)``; then
         ``tracks.xy[:, 0, tracks.names.index("nose")]`` is the path of the nose, (T, 2).
     """
-    given = _check_source(source)
-    crop = _needs_crops(crop, finder, subject, [given])
+    given = check_source(source)
+    subject = None if subject is None else format_selection(subject)
+    crop = needs_crops(crop, finder, subject, [given])
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
     options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
@@ -160,21 +175,22 @@ def predict(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
     if isinstance(given, ImageList):
-        return _predict_images(predictor, given, crop)
-    with _open_temporarily(predictor, given, crop) as (recording, *others):
+        return _predict_images(predictor, given, crop, masks)
+    with open_temporarily(predictor, given, crop) as (recording, *others):
         if others:
             raise ValueError(
                 f"'{given}' holds several recordings. Give one of them, or use "
                 "zoo.predict_recordings, which yields the tracks of each."
             )
-        return predictor.run(recording, recording_name(recording.path)).tracks
+        return _find_tracks(predictor, recording, masks)
 
 
+@public_function
 def predict_recordings(
-    model: Model | str | Path,
-    source: str | Path | Iterable[Source],
+    model: Model | PathLike,
+    source: PathLike | Iterable[Source],
     *,
-    crop: bool = False,
+    crop: bool | None = None,
     fps: float | None = None,
     min_score: float = 0.0,
     smooth: int = 0,
@@ -187,7 +203,8 @@ def predict_recordings(
     fill_gaps: int = 0,
     flow_interval: int | None = None,
     finder: str | Mapping[str, Any] | None = None,
-    subject: str | None = None,
+    subject: SubjectLike | None = None,
+    masks: bool = False,
 ) -> Iterator[Tracks]:
     """Yield the tracks of each of several recordings; the model is loaded only once.
 
@@ -196,8 +213,9 @@ def predict_recordings(
     :func:`predict`. ``Tracks.source`` names the recording.
     """
     is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
-    sources = [_check_source(each) for each in cast(Any, [source] if is_one else source)]
-    crop = _needs_crops(crop, finder, subject, sources)
+    sources = [check_source(each) for each in cast(Any, [source] if is_one else source)]
+    subject = None if subject is None else format_selection(subject)
+    crop = needs_crops(crop, finder, subject, sources)
     if not crop:
         groups = (expand_folder_of_videos(s) if isinstance(s, Path) else [s] for s in sources)
         sources = [each for group in groups for each in group]
@@ -210,12 +228,12 @@ def predict_recordings(
     )
     for given in sources:
         if isinstance(given, ImageList):
-            yield _predict_images(predictor, given, crop)
+            yield _predict_images(predictor, given, crop, masks)
             continue
-        with _open_temporarily(predictor, given, crop) as recordings:
+        with open_temporarily(predictor, given, crop) as recordings:
             while recordings:  # each is let go, with its timestamps, when it is done
                 recording = recordings.pop(0)
-                yield predictor.run(recording, recording_name(recording.path)).tracks
+                yield _find_tracks(predictor, recording, masks)
 
 
 def predict_to_files(
@@ -227,7 +245,7 @@ def predict_to_files(
     formats: Sequence[str] = (),
     smooth: int = 0,
     min_score: float = 0.0,
-    crop: bool = False,
+    crop: bool | None = None,
     fps: float | None = None,
     video: bool = True,
     amp: bool = False,
@@ -239,7 +257,9 @@ def predict_to_files(
     fill_gaps: int = 0,
     flow_interval: int | None = None,
     finder: str | Mapping[str, Any] | None = None,
-    subject: str | None = None,
+    subject: SubjectLike | None = None,
+    masks: bool = False,
+    cutout: str | None = None,
     on_error: Callable[[str, Exception], None] | None = None,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
@@ -259,6 +279,9 @@ def predict_to_files(
             flow_interval, finder, subject: as for :func:`predict`.
         formats: keys of `components.data.formats.result_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
+        masks: also write the folder ``NAME_masks``, as :meth:`zoo.Masks.save` does.
+        cutout: also write the subjects on a transparent background, as ``NAME_cutout`` in the
+            format ``webm``, ``mov`` or ``png``. Images always give a folder of PNG files.
         video: also write overlays of videos and prepared sets.
         amp: autocast to bfloat16, unless the device would only emulate it.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
@@ -269,7 +292,8 @@ def predict_to_files(
         ZooError, ConfigError: the model does not exist, or does not take images.
         OSError, ValueError: an input cannot be read, or a result cannot be written.
     """
-    crop = _needs_crops(crop, finder, subject, list(map(Path, inputs)))
+    subject = None if subject is None else format_selection(subject)
+    crop = needs_crops(crop, finder, subject, list(map(Path, inputs)))
     if not crop:  # which makes one set of a folder's videos
         inputs = [each for path in inputs for each in expand_folder_of_videos(Path(path))]
     paths = list({Path(path).absolute(): Path(path) for path in inputs}.values())
@@ -298,11 +322,11 @@ def predict_to_files(
     for path in paths:
         named = [path]
         with left_out.trying(path, announce=is_batch) if path in own else suppress(*left_out.kinds):
-            if crop and not is_prepared(path):
+            if should_crop(predictor, path, crop):
                 named += list_croppable(path)
                 opened[path] = None
             else:
-                opened[path] = recordings = _open(predictor, path)
+                opened[path] = recordings = open_input(predictor, path)
                 named = [recording.path for recording in recordings]
         if world_size > 1:  # a name depends on those before it, and all ranks must agree
             for each in named:
@@ -314,7 +338,7 @@ def predict_to_files(
         elif opened[path] is None:
             crops = folder.root / f"{folder.result_name(path)}_cropped"
             with left_out.trying(path, announce=is_batch), claim_file(crops):
-                path, opened[crops] = crops, _crop_and_open(predictor, path, crops, left_out)
+                path, opened[crops] = crops, crop_and_open(predictor, path, crops, left_out)
         pending = opened.pop(path, None) or []
         is_batch |= len(pending) > 1
         while pending:  # each is let go, with its timestamps, when it is done
@@ -322,7 +346,9 @@ def predict_to_files(
             recording = pending.pop(0)
             source, is_photo = recording.path, recording.is_single_image
             with left_out.trying(recording.path, announce=is_batch), folder.claim(name):
-                result = _write_results(predictor, path, recording, folder, formats, video)
+                result = _write_results(
+                    predictor, path, recording, folder, formats, video, masks, cutout
+                )
             del recording
             if result is not None:
                 has_result = True
@@ -344,7 +370,7 @@ def predict_to_files(
             on_error(name, error)
 
 
-def make_predictor(model: Model | str | Path, device: str | None, **options: Any) -> Predictor:
+def make_predictor(model: Model | PathLike, device: str | None, **options: Any) -> Predictor:
     """Load a model, or copy it to the device; arguments and errors are those of :func:`predict`."""
     model = unwrap_model(model)
     if not isinstance(model, Model):
@@ -356,95 +382,31 @@ def make_predictor(model: Model | str | Path, device: str | None, **options: Any
     return Predictor(model, **options)
 
 
-def _needs_crops(
-    crop: bool, finder: object, subject: str | None, sources: Sequence[Path | ImageList]
-) -> bool:
-    """Return whether to crop first; raise ValueError if a finder or a subject cannot apply."""
-    if finder is None and subject is None:
-        return crop
-    if len(sources) > 1 and (":" in str(subject) or parse_selection(subject).prompts):
-        raise ValueError("--subject is a place in one recording. Give each its own command.")
-    for source in sources:
-        if isinstance(source, Path) and is_prepared(source):
-            raise ValueError(
-                f"'{source}' is cropped already. Give the recording itself, or leave out --finder "
-                "and --subject."
-            )
-    return True
+def _find_tracks(predictor: Predictor, recording: Recording, masks: bool) -> Tracks:
+    if masks:
+        check_has_masks(predictor.model, recording)
+    tracks = predictor.run(recording, recording_name(recording.path)).tracks
+    return with_masks(tracks, recording, predictor.model if masks else None, predictor.batch_size)
 
 
-def _check_source(source: Source) -> Path | ImageList:
-    """Return an existing path or checked images, before a model is loaded for them."""
-    if isinstance(source, (list, tuple)) and len(source) == 1 and is_path(source[0]):
-        source = source[0]
-    if not isinstance(source, (str, os.PathLike)):
-        return ImageList(source)
-    check_exists(path := Path(source))
-    return path
-
-
-def _predict_images(predictor: Predictor, images: ImageList, crop: bool) -> Tracks:
+def _predict_images(
+    predictor: Predictor, images: ImageList, crop: bool | None, masks: bool
+) -> Tracks:
     images.background = predictor.preprocess.background_colour
-    if not crop:
-        _restrict(predictor, images)
-        return predictor.run(images, images.path.name).tracks
+    if not should_crop(predictor, images, crop):
+        restrict(predictor, images)
+        return _find_tracks(predictor, images, masks)
     if images.is_single_image:
         raise ValueError("crop=True needs several frames, and this is one image. Leave it out.")
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary, images.path.name)  # the subjects are followed through files
         for t, frame in enumerate(images.iter_frames(0, 0)):
             write_png(folder / f"{t:06d}.png", frame.image)
-        [recording] = _crop_and_open(predictor, folder, Path(temporary, "crops"))
-        tracks = predictor.run(recording, folder.name).tracks
+        [recording] = crop_and_open(predictor, folder, Path(temporary, "crops"))
+        tracks = _find_tracks(predictor, recording, masks)
     frames = images.frame_names(folder.name, len(tracks.xy))
-    return replace(tracks, frames=frames, source=images.media())
-
-
-def _open(predictor: Predictor, path: Path) -> list[Recording]:
-    has_detector = predictor.top_down is not None
-    cuts_regions = predictor.regions is not None and not is_prepared(path)
-    recordings = open_recordings(path, predictor.preprocess, has_detector or cuts_regions)
-    for recording in recordings:
-        _restrict(predictor, recording)
-    return recordings
-
-
-def _restrict(predictor: Predictor, recording: Recording) -> None:
-    """Apply the user's regions and frames; raise ValueError if they do not suit the recording."""
-    regions = predictor.regions
-    if regions is not None and predictor.top_down is None and not recording.is_prepared:
-        for region in (region for region in regions.regions if region.animals > 1):
-            raise ValueError(
-                f"the region '{region.name}' has {region.animals} {predictor.noun.many}, but this "
-                "model has no detector to tell them apart. Add --crop, or use a model from "
-                "`keypoint-zoo fit`."
-            )
-    recording.restrict(regions, predictor.part)
-
-
-def _crop_and_open(
-    predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
-) -> list[Recording]:
-    size = max(as_pair(predictor.preprocess.image_size))  # a prepared set holds squares
-    warn_if_transparent(predictor.model, path, None, "--crop")
-    search = predictor.regions, predictor.finder, predictor.subject
-    with use_device(str(next(predictor.model.parameters()).device)):
-        errors = crop_recording(path, crops, size, predictor.crop_scale, *search)
-    for name, error in errors.items():
-        with (left_out or LeftOut(OSError, ValueError)).trying(name):
-            raise error
-    return _open(predictor, crops)
-
-
-@contextmanager
-def _open_temporarily(predictor: Predictor, path: Path, crop: bool) -> Iterator[list[Recording]]:
-    """Open the recordings at a path; their crops, if any, exist until the context ends."""
-    if not crop or is_prepared(path):
-        yield _open(predictor, path)
-        return
-    list_croppable(path)  # refuses what cannot be cropped
-    with tempfile.TemporaryDirectory() as temporary:
-        yield _crop_and_open(predictor, path, Path(temporary, "crops"))
+    named = tracks.masks and replace(tracks.masks, frames=frames)
+    return replace(tracks, frames=frames, source=images.media(), masks=named)
 
 
 def _write_results(
@@ -454,6 +416,8 @@ def _write_results(
     folder: OutputFolder,
     formats: Sequence[str],
     video: bool,
+    masks: bool,
+    cutout: str | None,
 ) -> PredictionResult:
     """Run the model on one recording, then write its overlays and tables."""
     name, resume_files = folder.result_name(recording.path), {}
@@ -465,16 +429,22 @@ def _write_results(
     suffixes = [FORMATS[each][0] for each in ("csv", *formats)]
     for suffix in [*suffixes, ".mp4"] if video and recording.reader is not None else suffixes:
         folder.check_free(f"{name}_landmarks{suffix}")  # before the work, rather than after it
+    if masks or cutout:
+        check_has_masks(predictor.model, recording)
+    mask_files = MaskFiles.reserve(folder, name, recording, masks, cutout)
     earlier = EarlierResult.read(folder.root, name)
     swap_frames, proofread = read_swaps(earlier, predictor.model.keypoints["names"])
     prediction = predictor.run(recording, name, resume_files, proofread)
+    tracks = prediction.tracks
+    if masks or cutout:
+        tracks = with_masks(tracks, recording, predictor.model, predictor.batch_size)
     # Programs read the CSV by position, and that of a prepared set has no width and height.
     size_columns = not recording.is_prepared
     renewed = folder.earlier_formats(name, earlier)
     tracks, is_proofread = keep_corrections(
         folder.root,
         name,
-        prediction.tracks,
+        tracks,
         (*formats, *renewed),
         size_columns=size_columns,
         is_anchored=prediction.is_proofread,
@@ -500,6 +470,7 @@ def _write_results(
         earlier=earlier.digests,
     )
     folder.record_precision(name, prediction.precision)
+    mask_files.write(recording, tracks)
     for file in resume_files.values():
         file.unlink()
     is_missing = np.isnan(tracks.xy[tracks.predicted, ..., 0])
@@ -526,4 +497,6 @@ def _write_results(
         networks=prediction.networks,
         worst_region=find_worst_region(tracks),
         filled=0 if tracks.filled is None else int(tracks.filled.sum()),
+        masks=mask_files.masks,
+        cutout=mask_files.cutout,
     )

@@ -70,6 +70,7 @@ CONFIG_SCHEMA = {
         "square?": bool,
         "background?": (str, list),
         "finder?": dict,
+        "crop_at_inference?": bool,
         "frames": int,
     },
     "keypoints": {

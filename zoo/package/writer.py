@@ -51,7 +51,7 @@ def write_package(
         OSError: the disk is full or not writable; ``dest`` is unchanged.
     """
     # registry is imported inside functions throughout this module, because it loads mmengine
-    from registry.io.atomic import rename_with_retry, translate_disk_errors
+    from registry.io.atomic import translate_disk_errors
 
     dest = Path(dest).absolute()
     with staging_folder(dest) as staging:
@@ -65,15 +65,22 @@ def write_package(
         digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
         if expected not in (None, digest):
             raise IntegrityError(f"Files changed while being copied to '{dest}'. Copy them again.")
-        backup = _temporary_path(dest, "old")
-        try:
-            if dest.exists():
-                rename_with_retry(os.rename, dest, backup)
-            rename_with_retry(os.rename, staging, dest)
-            _fsync_folder(dest.parent)
-        finally:
-            _restore_or_delete(backup, dest)
+        replace_folder(staging, dest)
     return digest
+
+
+def replace_folder(staging: Path, dest: Path) -> None:
+    """Put a complete `staging_folder` in the place of ``dest``, which a failure leaves as it is."""
+    from registry.io.atomic import rename_with_retry
+
+    backup = _temporary_path(dest, "old")
+    try:
+        if dest.exists():
+            rename_with_retry(os.rename, dest, backup)
+        rename_with_retry(os.rename, staging, dest)
+        _fsync_folder(dest.parent)
+    finally:
+        _restore_or_delete(backup, dest)
 
 
 @contextmanager

@@ -12,7 +12,7 @@ from registry.findings import Finding
 from registry.framing import has_same_geometry, summarize
 from registry.runtime.progress import write_line
 from zoo.models.preprocess import Preprocess
-from zoo.recordings.prepared import PreparedRecording
+from zoo.recordings.prepared import list_recordings
 from zoo.recordings.recording import ImageRecording, Recording, VideoRecording, is_single_image
 
 
@@ -52,13 +52,11 @@ def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list
         return [video]
     # each frame is read once, so a cache would only take memory
     store = FrameStore(path, preprocess.image_size, cache=False)
-    clips_by_file: dict[str, list[int]] = {}
-    for clip in range(len(store.lengths)):
-        clips_by_file.setdefault(store.file(clip), []).append(clip)
+    recordings = list_recordings(store)
     if not full_size or store.about["reader"] not in AUTOCROP_READERS or store.crop_scale:
         _check_framing(store, preprocess)
-        return [PreparedRecording(store, file, clips) for file, clips in clips_by_file.items()]
-    originals = [Path(file) for file in clips_by_file]
+        return list(recordings)
+    originals = [recording.path for recording in recordings]
     for original in originals:
         if not original.exists():
             raise FileNotFoundError(

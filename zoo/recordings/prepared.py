@@ -127,6 +127,14 @@ class PreparedRecording(Recording):
             columns.append(self._merge(own, shape, region.animals, first))
         return np.concatenate(columns, axis=1)
 
+    def locate_crops(self) -> Array:
+        """Return for each frame and individual its clip and its index there, (T, N, 2); or -1."""
+        places = []
+        for clip in self.clips:
+            pairs = np.stack(np.broadcast_arrays(clip, self._chosen(clip)), axis=-1)
+            places.append(pairs[:, None])
+        return np.nan_to_num(self.merge_clips(places), nan=-1).astype(np.int32)
+
     def cuts(self) -> list[PossibleIdSwitch]:
         """Return the start of each merged clip, except in a region that holds one animal."""
         return self._cuts
@@ -233,6 +241,14 @@ class PreparedRecording(Recording):
         elif len(self.clips) == 1:  # between several clips, an unknown number of frames is missing
             self._indices = np.arange(len(names))
         return len(names)
+
+
+def list_recordings(store: FrameStore) -> list[PreparedRecording]:
+    """Return the recordings that the clips of a set were cut from."""
+    clips_by_file: dict[str, list[int]] = {}
+    for clip in range(len(store.lengths)):
+        clips_by_file.setdefault(store.file(clip), []).append(clip)
+    return [PreparedRecording(store, file, clips) for file, clips in clips_by_file.items()]
 
 
 def assign_individuals(spans: Sequence[tuple[int, int]], places: Sequence[Array]) -> Iterator[int]:

@@ -35,6 +35,7 @@ from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 
+DRAWN_ENDINGS = ("_landmarks", "_masks", "_cutout")  # of the clips that predict itself writes
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
 

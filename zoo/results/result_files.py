@@ -15,7 +15,7 @@ from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import write_line
 from zoo.package.writer import staging_folder
 from zoo.recordings.recording import VideoRecording
-from zoo.results.output_folder import TABLE_SUFFIX, OutputFolder
+from zoo.results.output_folder import MASKS_SUFFIX, TABLE_SUFFIX, OutputFolder
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.results.tracks import Tracks
@@ -140,8 +140,9 @@ class ResultFiles:
         return self._overlay
 
     def list_unmanaged(self) -> list[Path]:
-        """Return the results that `save` leaves: overlay images, and formats of an earlier run."""
+        """Return the results that `save` leaves: images, masks, and formats of an earlier run."""
         names = [f"{self.name}_landmarks{end}" for end in ("", *(s for s, _ in FORMATS.values()))]
+        names.append(self.name + MASKS_SUFFIX)
         paths = (self.root / name for name in names if name not in self._record.files)
         return [path for path in paths if path.exists()]
 

@@ -23,6 +23,7 @@ from registry.instances import PossibleIdSwitch
 from registry.pickles import opens_old_pickles
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
+from zoo.results.masks import Masks
 from zoo.results.time_axis import put_on_time_axis
 
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
@@ -34,7 +35,8 @@ NOT_TRACKED = "these individuals are not tracked"
 class Tracks:
     """K landmarks of N individuals in the T frames of one recording.
 
-    N is 1 unless several animals were found, so ``xy[:, 0]`` is often all that is needed.
+    N is 1 unless several animals were found, so ``xy[:, 0]`` is often all that is needed. In a
+    notebook, it shows a few frames with their landmarks.
 
     Attributes:
         names: the K landmark names.
@@ -61,6 +63,8 @@ class Tracks:
             the region of individual ``n``, with its ``name`` and its ``corners`` (M, 2).
         predicted_frames: (P,) int, the numbers of the frames if only a part of the recording was
             predicted; else None. Frame ``t`` is still at ``xy[t]``, and the others are NaN.
+        masks: :class:`zoo.Masks`, of which ``masks[t, n]`` is (H, W) bool; or None. See the
+            argument ``masks`` of :func:`zoo.predict`.
     """
 
     names: Sequence[str]
@@ -79,6 +83,7 @@ class Tracks:
     filled: Array | None = None
     regions: Regions | None = None
     predicted_frames: Array | None = None
+    masks: Masks | None = None
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -87,6 +92,11 @@ class Tracks:
     def __repr__(self) -> str:
         frames, individuals, landmarks, _ = self.xy.shape
         return f"Tracks({frames=}, {individuals=}, {landmarks=}, fps={self.fps})"
+
+    def _repr_html_(self) -> str:
+        from zoo.results.plots import preview_html
+
+        return preview_html(self)
 
     @property
     def confidence(self) -> Array:
@@ -100,11 +110,73 @@ class Tracks:
         """The index of the frames that were predicted, as in ``tracks.xy[tracks.predicted]``."""
         return slice(None) if self.predicted_frames is None else self.predicted_frames
 
+    def plot(self, frame: int | None = None, *, source: Any = None, ax: Any = None) -> Any:
+        """Plot a frame with its landmarks, limbs and masks, and return matplotlib's axes.
+
+        Args:
+            frame: its number; by default the first that has a point. Unsure points are rings.
+            source: the video or the images, as ``zoo.predict`` got them. Give it if they were
+                arrays or have been moved; without it, the points then stand on empty axes.
+            ax: the axes to draw on; by default those of a new figure.
+
+        Raises:
+            OSError, ValueError: there is no such frame, or it cannot be read.
+        """
+        from zoo.results.plots import plot_frame
+
+        return plot_frame(self, frame, source, ax)
+
+    def plot_trajectories(
+        self,
+        keypoints: str | int | Sequence[str | int] | None = None,
+        *,
+        source: Any = None,
+        ax: Any = None,
+    ) -> Any:
+        """Plot the paths of all keypoints, or of those with these names or indices.
+
+        They are drawn on the first frame. The rest is as for :meth:`plot`.
+        """
+        from zoo.results.plots import plot_trajectories
+
+        return plot_trajectories(self, keypoints, source, ax)
+
+    def save_overlay(self, path: str | os.PathLike[str], *, source: Any = None) -> Path:
+        """Write the recording with the landmarks on it, atomically, and return the path.
+
+        Args:
+            path: an .mp4 or .gif file, a .png file for a single frame, or a folder for PNG files.
+            source: as for :meth:`plot`.
+
+        Raises:
+            OSError, ValueError: the recording cannot be read, or the path cannot be written.
+        """
+        from zoo.results.clips import save_overlay
+        from zoo.results.source_frames import open_source
+
+        return save_overlay(open_source(self, source), self, Path(path))
+
+    def save_cutout(self, path: str | os.PathLike[str], *, source: Any = None) -> Path:
+        """Write the subjects on a transparent background, as :meth:`save_overlay` writes.
+
+        A video is a .webm file (VP9, for browsers) or a .mov file (ProRes 4444, for editors).
+
+        Raises:
+            ValueError: the tracks have no masks.
+        """
+        from zoo.results.clips import save_cutout
+        from zoo.results.source_frames import open_source
+
+        if self.masks is None:
+            raise ValueError("these tracks have no masks. Give masks=True to zoo.predict.")
+        return save_cutout(open_source(self, source), self, Path(path))
+
     def save(self, path: str | os.PathLike[str], format: str | None = None) -> None:
         """Write the tracks to one file, atomically; an existing one is replaced.
 
-        Only ``npz`` keeps everything; :meth:`load` says what the others lose. An NWB file holds all
-        individuals, though some readers expect one: save ``tracks.individual(i)`` for those.
+        ``npz`` keeps everything but the masks, which ``tracks.masks.save`` writes; :meth:`load`
+        says what the others lose. An NWB file holds all individuals, though some readers expect
+        one: save ``tracks.individual(i)`` for those.
 
         Args:
             path: the file; its folder is created if necessary.
@@ -131,7 +203,7 @@ class Tracks:
     def load(path: str | os.PathLike[str]) -> Tracks:
         """Read a file of :meth:`save` or of ``keypoint-zoo predict``, in any of their formats.
 
-        ``npz`` and ``NAME_tracks.npz`` keep all fields. The other formats keep ``names``, ``xy``
+        ``npz`` and ``NAME_tracks.npz`` keep all but ``masks``. The others keep ``names``, ``xy``
         and the scores of the points that are present, and lose ``doubtful``. Beyond that, ``csv``
         keeps the frames' names and sizes; ``tidy`` their names and times, with points rounded to
         0.001 pixels; ``coco`` their names and sizes, ``edges`` and ``tracked``, but no individual
@@ -204,9 +276,12 @@ class Tracks:
         return replace(self, **arrays, doubtful=(), individuals=name, regions=None)
 
     def _map_points(self, function: Callable[[Array], Array]) -> dict[str, Any]:
-        """Apply a function to each field that has a value per point."""
+        """Apply a function to each field whose first axes are (T, N)."""
         fields = {"xy": self.xy, "scores": self.scores, "filled": self.filled}
-        return {key: function(values) for key, values in fields.items() if values is not None}
+        mapped: dict[str, Any] = {k: function(v) for k, v in fields.items() if v is not None}
+        if isinstance(self.masks, Masks):
+            mapped["masks"] = replace(self.masks, _keys=function(self.masks._keys))
+        return mapped
 
     def swapped(self, first: int, second: int, start: int) -> Tracks:
         """Return the tracks with two individuals exchanged from frame ``start`` onwards.

@@ -12,6 +12,7 @@ from typing import Any
 
 import torch
 
+from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.errors import ConfigError
 from registry.io.folders import claim_folder
@@ -61,6 +62,7 @@ class CompareResult:
         return os.fspath(self.out)
 
 
+@public_function
 def compare(
     configs: ConfigRef | Sequence[ConfigRef],
     data: PathLike | None = None,

@@ -13,6 +13,7 @@ import torch
 from mmengine.dist import get_rank
 
 from components.hooks.summary import suggest_commands
+from registry.advice import public_function
 from registry.config.loaded import ConfigRef, get_load_record, source_file
 from registry.config.loader import load_config
 from registry.config.locations import config_name
@@ -82,6 +83,7 @@ class TrainResult:
         return f"TrainResult({', '.join(parts)})"
 
 
+@public_function
 def train(
     config: ConfigRef,
     data: PathLike | None = None,

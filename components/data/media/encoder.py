@@ -1,4 +1,4 @@
-"""Encode H.264 video and AAC audio with PyAV; `write_video` is the interface for other modules."""
+"""Encode video and audio with PyAV; `write_video` is the interface for other modules."""
 
 from __future__ import annotations
 
@@ -23,6 +23,15 @@ _BT709, _BT601 = 1, 6  # Source: ITU-T H.273
 _SAMPLE_RATE = 48_000  # in Hz; AAC allows only some
 _CLOCK_RATE = 90_000  # in Hz, for frames at uneven times; MPEG's usual one
 _MAX_OVERLAP_S = 0.1  # of two frames of sound, whose times are rounded or jitter
+# By suffix: the codec, its pixel format and its options.
+_RGBA_CODECS = {
+    ".webm": (
+        "libvpx-vp9",
+        "yuva420p",
+        {"crf": "20", "b": "0", "deadline": "realtime", "cpu-used": "6"},
+    ),
+    ".mov": ("prores_ks", "yuva444p10le", {"profile": "4444"}),
+}
 
 
 def encode_h264(
@@ -41,10 +50,13 @@ def encode_h264(
         av.FFmpegError: the file cannot be written.
         OSError: the container cannot hold H.264, or `sound` is not a video.
     """
+    options = {"preset": "ultrafast"} | ({} if quantizer is None else {"qp": str(quantizer)})
     with contextlib.ExitStack() as stack:
         try:
             output = stack.enter_context(av.open(f"file:{path.absolute()}", "w"))
-            stream = _add_video_stream(output, fps, pixel_aspect_ratio, quantizer)
+            stream = _add_video_stream(
+                output, fps, pixel_aspect_ratio, "libx264", "yuv420p", options
+            )
             tracks = [_encode_video(stream, frames, times)]
         except ValueError as error:
             raise OSError(f"cannot write H.264 into a '{path.suffix}' file. Use .mp4.") from error
@@ -62,14 +74,33 @@ def encode_h264(
             output.mux(packet)
 
 
+def encode_rgba(path: Path, frames: Iterable[Frame], fps: float, pixel_aspect_ratio: float) -> None:
+    """Write frames (H, W, 4) with their alpha channel; see `write_transparent_video`."""
+    with av.open(f"file:{path.absolute()}", "w") as output:
+        codec = _RGBA_CODECS[path.suffix.lower()]
+        stream = _add_video_stream(output, fps, pixel_aspect_ratio, *codec)
+        for index, image in enumerate(frames):
+            if not index:
+                stream.height, stream.width = image.shape[:2]
+            frame = av.VideoFrame.from_ndarray(image, "rgba")
+            frame.pts = index
+            output.mux(stream.encode(frame))
+        output.mux(stream.encode(None))
+
+
 def _add_video_stream(
-    output: OutputContainer, fps: float, pixel_aspect_ratio: float, quantizer: int | None
+    output: OutputContainer,
+    fps: float,
+    pixel_aspect_ratio: float,
+    name: str,
+    pixel_format: str,
+    options: dict[str, str],
 ) -> Any:
     rate = Fraction(fps).limit_denominator(100_000)
-    options = {"preset": "ultrafast"} | ({} if quantizer is None else {"qp": str(quantizer)})
-    stream: Any = output.add_stream("libx264", rate, options)
+    stream: Any = output.add_stream(name, rate, options)
     codec = stream.codec_context
-    codec.pix_fmt, codec.thread_type = "yuv420p", "AUTO"
+    codec.pix_fmt = pixel_format
+    codec.thread_type = "AUTO"
     codec.sample_aspect_ratio = Fraction(pixel_aspect_ratio).limit_denominator(1000)
     # Without colour tags, players guess the matrix from the frame size. BT.601 is the one that
     # OpenCV 4 assumes, whatever the tags say.

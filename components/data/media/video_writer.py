@@ -1,4 +1,4 @@
-"""Write (H, W, 3) uint8 RGB frames as an H.264 video or an animated GIF."""
+"""Write (H, W, 3) uint8 RGB frames as an H.264 video or a GIF, or RGBA frames as a video."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from registry.io.atomic import atomic_write
 Times = Sequence[float] | NDArray[np.float64]
 
 PALETTE_PIXELS = 5000  # at most about so many choose the colours of a GIF's frame
+TRANSPARENT_SUFFIXES = (".webm", ".mov")
 
 
 def write_video(
@@ -63,6 +64,29 @@ def write_video(
             encode_h264(
                 temporary, frames, fps, sound, pixel_aspect_ratio, times, quantizer, comment
             )
+        except FFmpegError as error:
+            raise OSError(f"cannot write '{path}': {error.strerror}") from error
+
+
+def write_transparent_video(
+    path: str | os.PathLike[str],
+    frames: Iterable[Frame],
+    fps: float,
+    *,
+    pixel_aspect_ratio: float = 1.0,
+) -> None:
+    """Write frames (H, W, 4) uint8 RGBA as VP9 in a .webm file, or ProRes 4444 in a .mov file.
+
+    The other arguments and the errors are those of `write_video`.
+    """
+    from av import FFmpegError
+
+    from components.data.media.encoder import encode_rgba
+
+    frames = _check_frames(path, frames)
+    with atomic_write(path) as temporary:
+        try:
+            encode_rgba(temporary, frames, fps, pixel_aspect_ratio)
         except FFmpegError as error:
             raise OSError(f"cannot write '{path}': {error.strerror}") from error
 

@@ -462,10 +462,13 @@ class FrameStore:
 
         It shows the same as `image`, at its size unless another is given.
         """
+        png = self.subject_png(clip, t)
+        return None if png is None else decode_mask(png, as_pair(size or self.image_size)[::-1])
+
+    def subject_png(self, clip: int, t: int) -> bytes | None:
+        """Return `subject_mask` as it is stored."""
         row = self._optional_row("subjects", "mask", "frame", int(self._clips["first"][clip]) + t)
-        if row is None or row[0] is None:
-            return None
-        return decode_mask(row[0], as_pair(size or self.image_size)[::-1])
+        return None if row is None else row[0]
 
     def camera_step(self, clip: int, t: int) -> Array | None:
         """Return the homography (3, 3) of the background from the previous frame, if it is known.

@@ -29,7 +29,7 @@ BOX_HINT = (
     "Try a box around it in a frame where it is large and stands apart: "
     "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 )
-PREPARE_AGAIN_HINT = "Give --subject to `prepare video` with another --out."
+PREPARE_AGAIN_HINT = "To give --subject, prepare the recording again with another --out."
 ONLY_ONE = Finding(
     "only_one_subject",
     "--subject all has found only one subject at a time; several that stay close may count as one. "

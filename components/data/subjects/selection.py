@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import count
+from numbers import Real
 from pathlib import Path
+from typing import Any
 
 from registry.subjects import PROMPT_FORMS, Prompt
 
+SubjectLike = str | int | Sequence[float] | Sequence[str | Sequence[float]]
 SEPARATOR = ";"  # between the values of a repeated option
 ALL = "all"
 
@@ -43,6 +46,19 @@ class Selection:
                 f"there is no subject {number}; found: {found}. Choose among these, or let a "
                 "finder follow a box, with --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
             )
+
+
+def format_selection(subject: Any) -> str:
+    """Return a `SubjectLike` as the text of `parse_selection`.
+
+    Example:
+        >>> format_selection([(10, 20), "12,25@40"])
+        '10,20;12,25@40'
+    """
+    if isinstance(subject, str) or not isinstance(subject, Iterable):
+        return str(subject)
+    is_place = all(isinstance(value, Real) for value in subject)
+    return ("," if is_place else SEPARATOR).join(map(format_selection, subject))
 
 
 def parse_selection(text: str | int | None) -> Selection:

@@ -122,7 +122,7 @@ def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatc
     ("target", "error"),
     [
         ("zoo.inference.predictor.decode", KeyboardInterrupt),
-        ("zoo.results.overlays.draw_tracks", OSError),
+        ("zoo.results.clips.draw_tracks", OSError),
     ],
 )
 def test_a_failure_leaves_only_the_file_to_resume_from(

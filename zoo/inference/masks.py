@@ -1,0 +1,133 @@
+"""Give tracks their masks: those of the subject finder, or else those that the model draws."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import islice
+
+import cv2
+import numpy as np
+import torch
+
+from components._compat.rendering import ReleasedRendering
+from components.data.media.grayscale import expand_gray
+from components.rendering.methods import find_layer_names
+from registry.contract import need
+from registry.errors import ConfigError
+from registry.runtime.modules import eval_mode
+from registry.runtime.progress import track_progress
+from registry.subjects import Box
+from registry.type_aliases import Array
+from zoo.models.model import Model
+from zoo.recordings.prepared import PreparedRecording
+from zoo.recordings.recording import Recording, recording_name
+from zoo.results.masks import ABSENT, WHITE, Masks, MaskSpool
+from zoo.results.source_frames import iter_images, list_predicted
+from zoo.results.tracks import Tracks
+
+View = tuple[tuple[int, int], Array, Box]  # frame and individual, the model's image, its window
+
+
+def check_has_masks(model: Model, recording: Recording) -> None:
+    """Raise ConfigError if neither the model nor a finder gives masks for a recording."""
+    if _draws_masks(model, recording) or _has_stored_masks(recording):
+        return
+    if recording.is_prepared:
+        problem = "and none is stored with its crops. Crop the recording itself, with --subject X,Y"
+    elif recording.is_single_image:
+        problem = "and a subject finder needs several frames. Leave out --masks and --cutout"
+    else:
+        problem = "but a subject finder can. Add --crop"
+    raise ConfigError(f"the model draws no masks for '{recording.path}', {problem}.")
+
+
+def with_masks(
+    tracks: Tracks, recording: Recording, model: Model | None = None, batch_size: int = 1
+) -> Tracks:
+    """Return the tracks with the finder's masks; with the model's if those are rough or missing."""
+    masks = read_stored_masks(recording)
+    is_rough = isinstance(recording, PreparedRecording) and any(
+        recording.store.finding(clip).get("rough_masks") for clip in recording.clips
+    )
+    if model is not None and _draws_masks(model, recording) and (masks is None or is_rough):
+        with eval_mode(model):
+            masks = _draw_masks(model, recording, tracks, batch_size)
+    return replace(tracks, masks=masks)
+
+
+def read_stored_masks(recording: Recording) -> Masks | None:
+    """Copy the finder's masks out of a prepared set, which may then be deleted; None without."""
+    if not isinstance(recording, PreparedRecording) or not _has_stored_masks(recording):
+        return None
+    store = recording.store
+    crops = recording.locate_crops()
+    length = len(crops)
+    if (sizes := recording.frame_sizes(length)) is None:
+        return None
+    spool = MaskSpool()
+    keys = np.full(crops.shape[:2], ABSENT)
+    for place, clip, t in _iter_crops(crops):
+        if png := store.subject_png(clip, t):
+            keys[place] = spool.append(png, store.window(clip, t))
+    finders = {store.finding(clip).get("finder") for clip in recording.clips}
+    origin = ", ".join(sorted(filter(None, finders)))
+    frames = recording.frame_names(recording_name(recording.path), length)
+    return Masks(origin, frames, sizes, recording.predicted_frames(length), spool, keys)
+
+
+def _has_stored_masks(recording: Recording) -> bool:
+    if not isinstance(recording, PreparedRecording):
+        return False
+    store = recording.store
+    clips = filter(store.finding, recording.clips)
+    return any(store.subject_png(clip, t) for clip in clips for t in range(store.lengths[clip]))
+
+
+def _draws_masks(model: Model, recording: Recording) -> bool:
+    sees_whole_frames = recording.regions is None and model.instance_detector is None
+    return "mask" in find_layer_names(model) and (recording.is_prepared or sees_whole_frames)
+
+
+def _iter_crops(crops: Array) -> Iterator[tuple[tuple[int, int], int, int]]:
+    """Yield frame and individual, clip, and index in the clip of each of `locate_crops`."""
+    for frame, individuals in enumerate(crops):
+        for individual, (clip, t) in enumerate(individuals.tolist()):
+            if clip >= 0:
+                yield (frame, individual), clip, t
+
+
+def _iter_views(model: Model, recording: Recording, tracks: Tracks) -> Iterator[View]:
+    if isinstance(recording, PreparedRecording):
+        store = recording.store
+        for place, clip, t in _iter_crops(recording.locate_crops()):
+            yield place, expand_gray(store.image(clip, t)), store.window(clip, t)
+        return
+    assert model.preprocess is not None
+    for t, image in iter_images(recording, tracks, list_predicted(tracks)):
+        height, width = image.shape[:2]
+        yield (t, 0), model.preprocess.fitted(image)[0], model.preprocess.window((width, height))
+
+
+@torch.no_grad()
+def _draw_masks(
+    model: Model, recording: Recording, tracks: Tracks, batch_size: int
+) -> Masks | None:
+    """Let the model draw each frame in its own pose, and keep the mask."""
+    if tracks.sizes is None:
+        return None
+    rendering = ReleasedRendering(model)
+    spool = MaskSpool()
+    keys = np.full(tracks.xy.shape[:2], ABSENT)
+    views = _iter_views(model, recording, tracks)
+    views = track_progress(views, recording.expected_length(), "drawing masks")
+    while batch := list(islice(views, batch_size)):
+        places, pixels, windows = zip(*batch)
+        images = torch.from_numpy(np.stack(pixels)).movedim(-1, 1) / WHITE
+        images = images.to(next(model.parameters()))
+        landmarks = need(rendering.predict(images), "landmarks")
+        masks = need(rendering.renderer(images)(landmarks), "layers.mask")
+        greys = (WHITE * masks[:, 0].float().clamp(0, 1)).round().byte().cpu().numpy()
+        for place, grey, window in zip(places, greys, windows):
+            keys[place] = spool.append(cv2.imencode(".png", grey)[1].tobytes(), window)
+    return Masks("the model", tracks.frames, tracks.sizes, tracks.predicted_frames, spool, keys)

@@ -1,0 +1,121 @@
+"""Open the inputs of a prediction for its model, and crop them where that is needed."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import torch
+from numpy.typing import NDArray
+
+from components.data.store.reader import is_prepared
+from components.data.subjects.selection import parse_selection
+from registry.findings import Finding
+from registry.image_size import as_pair
+from registry.io.folders import LeftOut
+from registry.runtime.device import use_device
+from registry.runtime.progress import write_line
+from zoo.inference.predictor import Predictor
+from zoo.models.preprocess import ImageLike
+from zoo.models.suitability import warn_if_transparent
+from zoo.recordings.cropping import crop_recording, list_croppable
+from zoo.recordings.in_memory import ImageList, is_path
+from zoo.recordings.inputs import open_recordings
+from zoo.recordings.recording import Recording, check_exists, is_single_image
+
+Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
+
+
+def needs_crops(
+    crop: bool | None, finder: object, subject: str | None, sources: Sequence[Path | ImageList]
+) -> bool | None:
+    """Return ``crop`` or what implies it; raise ValueError if a finder or subject cannot apply."""
+    if finder is None and subject is None:
+        return crop
+    if len(sources) > 1 and (":" in str(subject) or parse_selection(subject).prompts):
+        raise ValueError("--subject is a place in one recording. Give each its own command.")
+    for source in sources:
+        if isinstance(source, Path) and is_prepared(source):
+            raise ValueError(
+                f"'{source}' is cropped already. Give the recording itself, or leave out --finder "
+                "and --subject."
+            )
+    return True
+
+
+def should_crop(predictor: Predictor, source: Path | ImageList, crop: bool | None) -> bool:
+    """Return whether to crop an input; with None, the model decides, and a line says so."""
+    if isinstance(source, Path) and is_prepared(source):
+        return False
+    if crop is not None or not predictor.preprocess.crop_at_inference:
+        return bool(crop)
+    if source.is_single_image if isinstance(source, ImageList) else is_single_image(source):
+        return False
+    message = "{name}: cropping to the subject, as in training. For whole frames, give --no-crop."
+    write_line(Finding("cropping", message, "info", name=getattr(source, "path", source)))
+    return True
+
+
+def check_source(source: Source) -> Path | ImageList:
+    """Return an existing path or checked images, before a model is loaded for them."""
+    if isinstance(source, (list, tuple)) and len(source) == 1 and is_path(source[0]):
+        source = source[0]
+    if not isinstance(source, (str, os.PathLike)):
+        return ImageList(source)
+    check_exists(path := Path(source))
+    return path
+
+
+def open_input(predictor: Predictor, path: Path) -> list[Recording]:
+    """Open the recordings at a path, limited to the user's regions and frames."""
+    has_detector = predictor.top_down is not None
+    cuts_regions = predictor.regions is not None and not is_prepared(path)
+    recordings = open_recordings(path, predictor.preprocess, has_detector or cuts_regions)
+    for recording in recordings:
+        restrict(predictor, recording)
+    return recordings
+
+
+def restrict(predictor: Predictor, recording: Recording) -> None:
+    """Apply the user's regions and frames; raise ValueError if they do not suit the recording."""
+    regions = predictor.regions
+    if regions is not None and predictor.top_down is None and not recording.is_prepared:
+        for region in (region for region in regions.regions if region.animals > 1):
+            raise ValueError(
+                f"the region '{region.name}' has {region.animals} {predictor.noun.many}, but this "
+                "model has no detector to tell them apart. Add --crop, or use a model from "
+                "`keypoint-zoo fit`."
+            )
+    recording.restrict(regions, predictor.part)
+
+
+def crop_and_open(
+    predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
+) -> list[Recording]:
+    """Crop an input into the prepared set ``crops``, and open that."""
+    size = max(as_pair(predictor.preprocess.image_size))  # a prepared set holds squares
+    warn_if_transparent(predictor.model, path, None, "--crop")
+    search = predictor.regions, predictor.finder, predictor.subject
+    with use_device(str(next(predictor.model.parameters()).device)):
+        errors = crop_recording(path, crops, size, predictor.crop_scale, *search)
+    for name, error in errors.items():
+        with (left_out or LeftOut(OSError, ValueError)).trying(name):
+            raise error
+    return open_input(predictor, crops)
+
+
+@contextmanager
+def open_temporarily(
+    predictor: Predictor, path: Path, crop: bool | None
+) -> Iterator[list[Recording]]:
+    """Open the recordings at a path; their crops, if any, exist until the context ends."""
+    if not should_crop(predictor, path, crop):
+        yield open_input(predictor, path)
+        return
+    list_croppable(path)  # refuses what cannot be cropped
+    with tempfile.TemporaryDirectory() as temporary:
+        yield crop_and_open(predictor, path, Path(temporary, "crops"))

@@ -1,0 +1,92 @@
+"""Save the frames of some tracks with their landmarks, or with a transparent background."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import numpy as np
+from PIL import Image
+
+from components.data.media.video_writer import (
+    TRANSPARENT_SUFFIXES,
+    write_gif,
+    write_transparent_video,
+    write_video,
+)
+from registry.io.atomic import atomic_write
+from registry.io.folders import check_not_input
+from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
+from zoo.recordings.recording import Recording
+from zoo.results.drawing import TRAIL_FRAMES, draw_tracks, marker_reference_size
+from zoo.results.masks import WHITE
+from zoo.results.png_folder import write_png_folder
+from zoo.results.source_frames import TracksLike, describe_playback, iter_images, list_predicted
+
+OVERLAY_SUFFIXES = (".mp4", ".gif")
+QUANTIZER = 26  # encodes a third faster than the default, into half the bytes, at over 40 dB
+
+
+def save_overlay(recording: Recording, tracks: TracksLike, path: Path, strict: bool = True) -> Path:
+    """See `Tracks.save_overlay`, and `iter_images` for ``strict``."""
+    _check_suffix(path, OVERLAY_SUFFIXES, tracks)
+    size = marker_reference_size(tracks)
+    trail = 0 if recording.reader is None else TRAIL_FRAMES
+    images = iter_images(recording, tracks, list_predicted(tracks), strict)
+    drawn = ((t, draw_tracks(image, tracks, t, size, trail)) for t, image in images)
+    return _save(recording, tracks, drawn, path)
+
+
+def save_cutout(recording: Recording, tracks: TracksLike, path: Path) -> Path:
+    """See `Tracks.save_cutout`."""
+    _check_suffix(path, TRANSPARENT_SUFFIXES, tracks)
+    images = iter_images(recording, tracks, list_predicted(tracks))
+    cutouts = ((t, _cut_out(image, tracks.masks[t])) for t, image in images)
+    return _save(recording, tracks, cutouts, path)
+
+
+def _cut_out(image: Array, masks: Array) -> Array:
+    """Return RGBA that is black where it is transparent, so that no viewer shows the background."""
+    opaque = np.dstack((image, np.full(image.shape[:2], WHITE, np.uint8)))
+    return np.asarray(opaque * masks.any(axis=0)[..., None])
+
+
+def _get_suffix(path: Path) -> str:
+    """Return the suffix in lower case; none for a folder such as ``day.1_cutout``."""
+    return path.suffix.lower() if path.suffix[1:].isalnum() else ""
+
+
+def _check_suffix(path: Path, videos: tuple[str, ...], tracks: TracksLike) -> None:
+    suffixes = (*videos, ".png") if len(list_predicted(tracks)) == 1 else videos
+    if _get_suffix(path) not in ("", *suffixes):
+        raise ValueError(
+            f"cannot write these frames as '{path}'. End the name with {' or '.join(suffixes)}, "
+            "or leave out the suffix for a folder of PNG files."
+        )
+
+
+def _save(
+    recording: Recording, tracks: TracksLike, images: Iterator[tuple[int, Array]], path: Path
+) -> Path:
+    folders = {file.parent for file in recording.images}
+    videos = [] if recording.reader is None else [recording.path]
+    check_not_input(path, [*videos, *recording.images, *folders], "path")
+    total = len(list_predicted(tracks))
+    suffix = _get_suffix(path)
+    if not suffix:
+        files = ((t, Image.fromarray(image)) for t, image in images)
+        return write_png_folder(path, tracks.frames, files, total)
+    frames = (image for _, image in track_progress(images, total, f"writing {path}"))
+    fps, aspect = describe_playback(recording, tracks)
+    if suffix == ".png":
+        [image] = frames
+        with atomic_write(path) as temporary:
+            Image.fromarray(image).save(temporary, "PNG")
+    elif suffix == ".gif":
+        write_gif(path, frames, fps)
+    elif suffix in TRANSPARENT_SUFFIXES:
+        write_transparent_video(path, frames, fps, pixel_aspect_ratio=aspect)
+    else:
+        write_video(path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER)
+    return path
