@@ -47,6 +47,12 @@ def _components() -> dict[str, list[EntryPoint]]:
     return by_name
 
 
+def refresh() -> None:
+    """Look for plugins again, as one may have been installed while a notebook's kernel runs."""
+    importlib.invalidate_caches()
+    _components.cache_clear()
+
+
 def distribution_name(entry: EntryPoint) -> str:
     """Return ``name version`` of the distribution an entry point belongs to."""
     return " ".join(_distribution_info(entry) or ("an unknown distribution",))
@@ -115,9 +121,12 @@ def load_component(name: str) -> None:
         raise ConfigError(f"'{name}' is provided by {owners}. Uninstall one of them.")
     entry = entries[0]
     source = f"'{name}' comes from the plugin {distribution_name(entry)}, which cannot be imported"
-    with plugin_context(
-        f"{source} ({entry.value})", "Fix or uninstall that plugin; all other names work."
-    ):
+    advice = "Fix or uninstall that plugin; all other names work."
+    package = entry.value.partition(":")[0].partition(".")[0].strip()
+    if package.isidentifier() and package not in sys.modules and find_spec(package) is None:
+        # Python reads the path of an editable installation only when it starts.
+        advice = f"If you have just installed it, restart Python or the kernel. {advice}"
+    with plugin_context(f"{source} ({entry.value})", advice):
         entry_point_target(entry)
         entry.load()
 

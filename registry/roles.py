@@ -104,6 +104,8 @@ class Role(Registry):  # type: ignore[misc]
         if key in RETIRED_COMPONENTS and key.startswith(f"{self.name}/"):
             importlib.import_module(RETIRED_COMPONENTS[key])
         if key not in self.module_dict:
+            if key.count("/") > 1 and key not in self.names():
+                plugins.refresh()
             if key not in self.names():
                 other_roles = [role.name for role in ROLES.values() if key in role.names()]
                 if other_roles:

@@ -12,6 +12,7 @@ from typing import Any, Literal
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.images import image_size as size_of
 from components.data.media.resize import fit_image
@@ -24,7 +25,7 @@ OPEN_VIDEOS = 8  # file handles kept
 
 
 @DATASETS.register_module("datasets/video_folder")
-class VideoFolder:
+class VideoFolder(MapStyleDataset):
     """Pairs of frames of one video, or of two for animation.
 
     A video is a file (mp4, gif, mov ...), a film strip (png, jpg ...: square frames side by side)

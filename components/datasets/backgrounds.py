@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
 from components.data.motion.medians import median_image
 from components.data.store.training_masks import NO_MASK, has_training_masks
 from components.data.wrapped_frames import read_extra, read_rgb
@@ -26,7 +27,7 @@ PREVIEW_FILE, NUM_PREVIEWS = "backgrounds.png", 12
 
 
 @DATASETS.register_module("datasets/backgrounds")
-class Backgrounds:
+class Backgrounds(MapStyleDataset):
     """Each frame as target, another of its clip as source, and the scene without the subject.
 
     A prepared clip with masks has the backgrounds of ``scene=True`` in ``datasets/frames``. In any

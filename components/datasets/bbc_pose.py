@@ -7,6 +7,8 @@ from typing import Any, Literal
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
+from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
@@ -19,7 +21,7 @@ SPLIT_VIDEOS = {"train": range(1, 11), "val": range(11, 16)}
 
 
 @DATASETS.register_module("datasets/bbc_pose")
-class BBCPose:
+class BBCPose(MapStyleDataset):
     """The official release: frames cropped around their joints.
 
     Args:
@@ -55,6 +57,7 @@ class BBCPose:
     )
     edges = ((0, 5), (0, 6), (5, 6), (5, 3), (3, 1), (6, 4), (4, 2))
     flip_pairs = ((2, 1), (4, 3), (6, 5))
+    _is_training_split = False
 
     def __init__(
         self,
@@ -71,6 +74,7 @@ class BBCPose:
                 f"crop={crop!r} must be 'box' or 'square'."
             )
         self.root, self.image_size, self.crop = Path(root), image_size, crop
+        self._is_training_split = split == "train"
         self.pair_range = pair_range if split == "train" else None
         self._joints_file = self.root / f"code/{'results' if split == 'test' else 'bbcpose'}.mat"
         read = self._read_test if split == "test" else self._read_trainval
@@ -152,6 +156,7 @@ class BBCPose:
         affine = fit_affine((0, 0), crop=self.box(index))
         return to_normalized(self._joints[index].T - 1, affine)
 
+    @replaces_damaged
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one pair, both cropped around the target's joints; `rng` draws the source.
 

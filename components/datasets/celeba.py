@@ -7,6 +7,8 @@ from typing import Any, Literal
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
+from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import check_crop, fit_affine, fit_image, fit_size, to_normalized
@@ -19,7 +21,7 @@ ALIGNED_SIZE = (178, 218)
 
 
 @DATASETS.register_module("datasets/celeba")
-class CelebA:
+class CelebA(MapStyleDataset):
     """Single faces, from which a transform makes pairs; source and target are the same image.
 
     Images are stretched to a square of 5/4 of `image_size` (160 for 128), then centre-cropped.
@@ -50,6 +52,7 @@ class CelebA:
     flip_pairs = ((0, 1), (3, 4))
 
     _face_box: tuple[int, int, int, int] | None = None  # for pickles of earlier releases
+    _is_training_split = False
 
     def __init__(
         self,
@@ -63,6 +66,7 @@ class CelebA:
             raise ValueError(
                 f"datasets/celeba: split={split!r} must be one of {', '.join(SPLITS)}."
             )
+        self._is_training_split = split == "train"
         self.root, self.split, self.image_size = Path(root), split, image_size
         check_crop(face_box, ALIGNED_SIZE, "datasets/celeba: face_box")
         self._face_box = face_box
@@ -150,6 +154,7 @@ class CelebA:
         """Side before the centre crop; it exceeds `image_size` by an even number."""
         return self.image_size + (0 if self._face_box else 2 * (self.image_size // 8))
 
+    @replaces_damaged
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one face as target and source; `rng` is unused.
 

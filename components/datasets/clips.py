@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
 from components.data.landmark_sequences import random_window
 from components.data.wrapped_frames import read_extra
 from registry.protocols import ClipDataset
@@ -14,7 +15,7 @@ from registry.roles import DATASETS
 
 
 @DATASETS.register_module("datasets/clips")
-class Clips:
+class Clips(MapStyleDataset):
     """One window of consecutive frames per clip; clips that are too short are in `skipped_clips`.
 
     Args:

@@ -10,6 +10,8 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.indexing import MapStyleDataset
+from components.data.media.damaged_images import replaces_damaged
 from components.data.media.files import is_image
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
@@ -21,7 +23,7 @@ VIEW_PATTERN = re.compile(r"_\d_?([a-z]+)$")  # 01_4_full, or ...01_4full in fla
 
 
 @DATASETS.register_module("datasets/deepfashion")
-class DeepFashion:
+class DeepFashion(MapStyleDataset):
     """Single photographs, from which a transform makes pairs; source and target are the same image.
 
     A random fifth of the images is the test set, the same images for both layouts. Images are
@@ -45,6 +47,7 @@ class DeepFashion:
     """
 
     keypoint_names = edges = flip_pairs = ()
+    _is_training_split = False
 
     def __init__(
         self,
@@ -61,6 +64,7 @@ class DeepFashion:
                 f"datasets/deepfashion: no folder '{root}'. Download the In-shop Clothes Retrieval "
                 "Benchmark from mmlab.ie.cuhk.edu.hk/projects/DeepFashion.html and set root= to it."
             )
+        self._is_training_split = split == "train"
         self.split, self.image_size = split, image_size
         # only the benchmark's own folder: others beside it may hold the same images enlarged
         image_dir = Path(root, "Img/img")
@@ -101,6 +105,7 @@ class DeepFashion:
     def keypoints(self, index: int) -> None:
         """Return None: the benchmark annotates clothes, not people."""
 
+    @replaces_damaged
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one image as target and source; `rng` is unused.
 

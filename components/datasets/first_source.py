@@ -8,12 +8,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.indexing import MapStyleDataset
 from registry.protocols import ClipDataset
 from registry.roles import DATASETS
 
 
 @DATASETS.register_module("datasets/first_source")
-class FirstSource:
+class FirstSource(MapStyleDataset):
     """The frames of a wrapped dataset, each with the first frame of its clip as source.
 
     The wrapped dataset still reads the source that is replaced; for datasets/frames, use its

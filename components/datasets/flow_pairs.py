@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.indexing import MapStyleDataset
 from components.data.motion.background import lru_get
 from components.data.motion.optical_flow import (
     FlowCache,
@@ -27,7 +28,7 @@ FLOW_BYTES_PER_PIXEL = 8
 
 
 @DATASETS.register_module("datasets/flow_pairs")
-class FlowPairs:
+class FlowPairs(MapStyleDataset):
     """Each frame as target, a frame shortly before it as source, and the flow between them.
 
     The source comes after the target if no frame is that far before it. Clips shorter than twice

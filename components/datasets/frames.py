@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
 from components.data.media.resize import Crop
 from components.data.motion.background import Background, estimate_clip_background, lru_get
 from components.data.sources.file_frames import FileFrames
@@ -26,13 +27,13 @@ MAX_CACHED_BACKGROUNDS = 512  # one per clip
 
 
 @DATASETS.register_module("datasets/frames")
-class Frames:
+class Frames(MapStyleDataset):
     """Pairs of frames of one clip, or single images.
 
     `root` is a set made by `keypoint-zoo prepare`, a video, or a folder in which every folder that
     holds images is a clip and every video is a clip. Frames of files are resized once and kept in
     memory if all of them fit into `cache_mb`: videos and strips when the dataset is built (only
-    then is their length known), images at first use.
+    then is their length known), images at first use. Damaged files are named and left out.
 
     Args:
         root: prepared set, folder or video file.
@@ -78,7 +79,7 @@ class Frames:
 
     Raises:
         FileNotFoundError: the root does not exist or is empty.
-        OSError: a file is empty or cannot be decoded; the message names it.
+        OSError: no clip is left without the damaged files; the message names one.
         ValueError: no clip passes the filters or has two frames, annotations match no frame, or
             arguments exclude each other.
 
@@ -247,6 +248,14 @@ class Frames:
         clips, labels = self._clips, [Path(self._annotations)] if self._annotations else []
         images = [clips.root / STORE_FILE] if isinstance(clips, FrameStore) else clips.list_files()
         return [*images, *filter(Path.is_file, labels)]
+
+    @property
+    def _found_files(self) -> list[Path]:
+        """`source_files` as releases before 0.9.0 listed them, with the damaged images."""
+        if not isinstance(self._clips, FileFrames) or not self._clips.damage:
+            return []
+        labels = [Path(self._annotations)] if self._annotations else []
+        return list(filter(Path.is_file, [*self._clips.found_files, *labels]))
 
     def describe_framing(self) -> Framing:
         """Return how its frames are made from the files, which a trained model records."""

@@ -11,9 +11,14 @@ from numpy.typing import NDArray
 
 from components.data.formats.coco import read_coco
 from components.data.formats.labels import Labels
+from components.data.indexing import MapStyleDataset
+from components.data.media.damaged_images import describe_damage
+from components.data.media.files import DamagedFileError
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
+from registry.io.folders import LeftOut
 from registry.roles import DATASETS
+from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 
 OVERSAMPLING = 1.4  # frames are kept this much larger than the patches show them, for zooming in
@@ -44,7 +49,7 @@ class _Scene(NamedTuple):
 
 
 @DATASETS.register_module("datasets/instance_patches")
-class InstancePatches:
+class InstancePatches(MapStyleDataset):
     """Rotated, zoomed and mirrored patches of frames, some with a further animal pasted in.
 
     All frames are kept in memory, at about the resolution of the patches.
@@ -92,13 +97,18 @@ class InstancePatches:
         # a slight reduction would only blur the frames
         reduction = OVERSAMPLING * self._scale if OVERSAMPLING * self._scale < 0.9 else 1.0
         self._scale /= reduction
-        self._names = [f"{file.stem}/{name}" for name in labels.frames]
-        files = [file.parent / name for name in labels.frames]
-        self.source_files = [*files, file]
-        self._scenes = [
-            _read_scene(path, labels.select(rows), reduction)
-            for path, rows in zip(files, labels.rows_by_frame())
-        ]
+        self._names: list[str] = []
+        self._scenes: list[_Scene] = []
+        self.source_files = [*(file.parent / name for name in labels.frames), file]
+        left_out = LeftOut(DamagedFileError)
+        for name, rows in zip(labels.frames, labels.rows_by_frame()):
+            with left_out.trying(name, announce=False):
+                self._scenes.append(_read_scene(file.parent / name, labels.select(rows), reduction))
+                self._names.append(f"{file.stem}/{name}")
+        if not any(len(scene.boxes) for scene in self._scenes):
+            left_out.raise_first()
+        for error in left_out.errors.values():
+            write_line(describe_damage(error))
         self._max_boxes = 1 + max(len(scene.boxes) for scene in self._scenes)
         self._max_ignored = 1 + max(len(scene.ignored) for scene in self._scenes)
 

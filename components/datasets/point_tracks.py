@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.framing import unwrap_dataset
 from registry.io.provenance import digest_files
@@ -23,7 +24,7 @@ PLACEHOLDER = (0, 0, 1)  # x, y and confidence in the trial step, which precedes
 
 
 @DATASETS.register_module("datasets/point_tracks")
-class PointTracks:
+class PointTracks(MapStyleDataset):
     """Keyframes whose ``keypoints`` lie where the body bends, and keep to their parts in time.
 
     Before the first step, points are chosen on the thin and the moving parts of the subject. They
@@ -85,6 +86,13 @@ class PointTracks:
 
     def __len__(self) -> int:
         return len(self._keyframes)
+
+    def __getitem__(self, index: int) -> dict[str, Any]:
+        """Return an item, which has no points until `prepare` has found them."""
+        item = super().__getitem__(index)
+        if (self._tracks == np.array(PLACEHOLDER, np.float32)).all():
+            del item["keypoints"], item["visible"]
+        return item
 
     def keypoints(self, index: int) -> None:
         """Return None, since the points are no annotations."""

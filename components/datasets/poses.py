@@ -15,6 +15,7 @@ from components.data.formats.infer_limbs import infer_limbs
 from components.data.formats.labels import Labels, keypoint_indices
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
+from components.data.indexing import MapStyleDataset
 from components.data.poses.naming import KeypointOrder, name_keypoints
 from components.data.poses.placement import MAX_COORDINATE, Placement, RandomBox
 from components.data.poses.reframing import measure_geometry
@@ -39,7 +40,7 @@ __all__ = ["MAX_COORDINATE", "Poses"]
 
 
 @DATASETS.register_module("datasets/poses")
-class Poses:
+class Poses(MapStyleDataset):
     """Complete poses from an annotation file; only `keypoints` is available, no image is read.
 
     Args:

@@ -7,13 +7,14 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.indexing import MapStyleDataset
 from registry.framing import Framing, describe_dataset
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS
 
 
 @DATASETS.register_module("datasets/self_training")
-class SelfTraining:
+class SelfTraining(MapStyleDataset):
     """The items of two datasets with the same keypoints, marked by the origin of their labels.
 
     Args:

@@ -8,6 +8,8 @@ from typing import Any, Literal
 
 import numpy as np
 
+from components.data.indexing import MapStyleDataset
+from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.sampled_files import sample_files
@@ -54,7 +56,7 @@ JOINT_NAMES = (
 
 
 @DATASETS.register_module("datasets/simple_h36m")
-class SimpleH36M:
+class SimpleH36M(MapStyleDataset):
     """The release of Zhang et al. 2018 as KeypointGAN splits it.
 
     Training images come from the first half of each sequence of the training subjects, prior poses
@@ -114,6 +116,7 @@ class SimpleH36M:
     flip_pairs = tuple((left, left - 5) for left in range(6, 11)) + tuple(
         (left, left + 8) for left in range(16, 24)
     )
+    _is_training_split = False
 
     def __init__(
         self,
@@ -134,6 +137,7 @@ class SimpleH36M:
             )
         if role == "prior" and split == "test":
             raise ValueError("datasets/simple_h36m: role='prior' needs split='train'.")
+        self._is_training_split = split == "train"
         self.root, self.split = Path(root), split
         self.image_size, self.use_mask = image_size, use_mask
         self._min_gap, self._max_gap = sample_window
@@ -231,6 +235,7 @@ class SimpleH36M:
         """Return width and height of a frame's file in pixels, (2,) float32."""
         return self._load_frame(*self._items[index])[2]
 
+    @replaces_damaged
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one pair; `rng` draws the source.
 

@@ -7,12 +7,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.indexing import MapStyleDataset
 from registry.image_size import ImageSize, as_pair
 from registry.roles import DATASETS
 
 
 @DATASETS.register_module("datasets/standin")
-class StandIn:
+class StandIn(MapStyleDataset):
     """One clip of noise with every field of a dataset, so that any config builds and runs.
 
     Args:

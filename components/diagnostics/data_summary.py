@@ -8,10 +8,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
+from components.data.sources.file_frames import FileFrames
 from components.training.fit_encoder import is_frames
 from registry import framing
 from registry.config.runner_keys import as_list
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.findings import Finding
 from registry.roles import DATASETS
 from registry.wording import format_count
 
@@ -33,6 +35,16 @@ def describe_left_out(dataset: Any, split: str) -> list[str]:
         base: Any = DATASETS.get("datasets/poses")  # a subclass may have its own use for the name
         return list(base.list_remarks(dataset))
     return list(_describe_short_clips(dataset, split))
+
+
+def list_unread_files(datasets: Sequence[Any]) -> tuple[list[Finding], list[str]]:
+    """Return what datasets have said of damaged files, and of files of other kinds, each once."""
+    layers = [layer for dataset in datasets for layer in iter_layers(dataset)]
+    sources = [getattr(layer, "_clips", None) for layer in layers]
+    files = [source for source in sources if isinstance(source, FileFrames)]
+    damage = dict.fromkeys(finding for each in files for finding in each.damage)
+    notes = dict.fromkeys(note for each in files for note in each.skipped_notes)
+    return list(damage), list(notes)
 
 
 def describe_split(datasets: LazyDatasets, name: str) -> str:

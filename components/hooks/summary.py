@@ -11,7 +11,7 @@ from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
 from components.diagnostics.clip_checks import check_clips
-from components.diagnostics.data_summary import describe_left_out, describe_split
+from components.diagnostics.data_summary import describe_left_out, describe_split, list_unread_files
 from components.diagnostics.moving_camera import describe_subtraction
 from components.diagnostics.prior_checks import check_prior
 from components.diagnostics.schedule_notes import describe_early_end, describe_scheduler_end
@@ -24,7 +24,7 @@ from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.evaluation.results_table import format_results, summarize_results
-from registry.findings import as_finding, format_line
+from registry.findings import Finding, as_finding, format_line
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
@@ -58,6 +58,14 @@ class Summary(Hook):  # type: ignore[misc]
         warnings = list(check_prior(job.module.pipeline, datasets))
         if not job.data.annotated:  # labels hold whatever the shape and the order of the frames
             warnings += check_clips(datasets("train"))
+        damage, skipped = list_unread_files(list(map(datasets, describe_data(job))))
+        for line in (*damage, *skipped):  # the datasets have shown these
+            job.progress.log(line)
+        if damage:
+            message = "damaged files are left out, wholly or in part ({count}); {log} lists them"
+            log = job.work_dir / "log.txt"
+            warnings.append(Finding("damaged_files", message, count=len(damage), log=log))
+            job.findings += damage
         job.data_warnings = [finding.line for finding in warnings]
         job.findings += [as_finding(line, "data_note", "info") for line in (*lines, *warnings)]
         for line in (*lines, *warnings):

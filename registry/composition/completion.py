@@ -78,7 +78,9 @@ def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
         omitted = find_omitted_counts(draft) if wanted else []
         if omitted and done.inferences:  # it may have got a head only for want of such an argument
             count = _count_as_written(draft) or count
-        if count in (0, wanted, *find_chosen_counts(draft.cfg)):
+        if not count:  # a plugin that states no ports may require the number of its maps
+            omitted = [key for key in omitted if _is_missing(done, key)]
+        elif count in (wanted, *find_chosen_counts(draft.cfg)):
             return done
         for key in omitted:
             attempt = replace(_copy(draft), is_reworked=True)
@@ -108,6 +110,11 @@ def _complete(draft: Draft, former_count: int) -> tuple[Draft, int]:
         return changed, _count(run_model(changed))
     except (Exception, SystemExit):  # the trial step meets the same error, on real data
         return (changed if was_incomplete else draft), 0
+
+
+def _is_missing(draft: Draft, key: str) -> bool:
+    path, _, name = key.rpartition(".")
+    return bool(get_node(draft.cfg, path)) and draft.get_arguments(path).get(name) is REQUIRED
 
 
 def _copy(draft: Draft) -> Draft:

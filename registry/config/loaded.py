@@ -14,8 +14,10 @@ from mmengine.config import Config
 
 from registry._compat.configs import AliasedDict
 from registry._compat.tables import VARIABLES
+from registry.config.edits import walk
 from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import locate_config
+from registry.findings import Finding
 from registry.type_aliases import PathLike
 
 ConfigRef = PathLike | Mapping[str, Any] | Config
@@ -74,6 +76,29 @@ def source_file(ref: ConfigRef) -> Path | None:
 def copy_variables(cfg: Mapping[str, Any]) -> dict[str, Any]:
     """Return the top-level values of a config that are not sections."""
     return {key: deepcopy(cfg[key]) for key in cfg if key not in (*MERGED_KEYS, "origins")}
+
+
+def describe_ignored_variables(cfg: Mapping[str, Any]) -> list[Finding]:
+    """Return a note on each variable that differs from all settings of its name.
+
+    This is for a config without a file to run again, in which a changed variable has no effect.
+    """
+    message = (
+        "{name} is {value}, but {key} is {used}, and only that counts in a saved config or a plain "
+        "dict. To change all uses of {name}, give it as an option of the .py config."
+    )
+    settings = dict(walk({key: cfg[key] for key in ("model", "losses", "data") if key in cfg}))
+    notes = []
+    for name, value in copy_variables(cfg).items():
+        uses = {key: used for key, used in settings.items() if key.endswith(f".{name}")}
+        if isinstance(value, (int, float)) and uses and value not in uses.values():
+            key, used = next(iter(uses.items()))
+            notes.append(
+                Finding(
+                    "ignored_variable", message, "note", name=name, value=value, key=key, used=used
+                )
+            )
+    return notes
 
 
 def merge_changes(base: Any, first: Any, second: Any) -> Any:

@@ -15,6 +15,7 @@ from mmengine.hooks import Hook
 
 from registry.build import build
 from registry.config.files import SHIPPED_CONFIG_DIR, is_resolved
+from registry.config.loaded import describe_ignored_variables, source_file
 from registry.config.loader import load_config
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
@@ -95,6 +96,10 @@ def train_and_evaluate(
     init_root = init_root or work_dir.parent
     stage = Stage(resolved, work_dir, init_root, parse_resume(resume), command=command, draws=True)
     stage.name = _name_config(source or cfg)
+    file = Path(source) if source else source_file(resolved)
+    if command == "train" and not resume and (file is None or is_resolved(file)):
+        for note in describe_ignored_variables(resolved):
+            stage.say(note)
     with training_context(work_dir, launcher, device) as cleanup:
         job = _run(stage, launcher, find_weights, cleanup)
         summary = build({"type": "hooks/summary"}, "train")

@@ -2,6 +2,7 @@
 
 import importlib
 import json
+import pickle
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 import scipy.io
 import torch
 from torch import nn
+from torch.utils.data import DataLoader
 
 import registry
 from registry import ROLES, ConfigError
@@ -107,6 +109,34 @@ def test_component(name, files, release):
     if name.removeprefix("readers/") in RELEASES:
         Path("release").symlink_to(release(name.removeprefix("readers/")))
     registry.check(name, **EXAMPLES[name])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("datasets/")])
+def test_a_dataset_goes_into_a_plain_loader(name, files):
+    dataset = registry.build({"type": name, **EXAMPLES[name]})
+    first = dataset[-1]
+    copy = pickle.loads(pickle.dumps(dataset))  # as a spawned worker gets it
+    batch = next(iter(DataLoader(copy, batch_size=8, shuffle=True, num_workers=1, timeout=60)))
+    for key, value in first.items():
+        assert np.shape(batch[key]) == (min(8, len(dataset)), *np.shape(value))
+    with pytest.raises(IndexError):
+        dataset[len(dataset)]
+
+
+def test_the_pairs_of_a_loader_change_with_the_epoch_and_follow_the_seed(files):
+    frames = registry.build({"type": "datasets/frames", "root": "frames", "image_size": 8})
+    loader = DataLoader(frames, batch_size=20, sampler=[0] * 20)
+
+    def sources():
+        return next(iter(loader))["source"][:, 0, 0, 0].tolist()
+
+    torch.manual_seed(0)
+    first = sources()
+    assert set(first) == {40, 80}
+    assert sources() != first
+    torch.manual_seed(0)
+    assert sources() == first
 
 
 def test_every_example_has_its_component():

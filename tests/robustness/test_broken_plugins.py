@@ -225,3 +225,16 @@ def test_exit_anywhere_but_in_the_parser_is_an_error(monkeypatch, capsys):
     assert capsys.readouterr().err.strip() == "error: something called exit(0)"
     assert app_module.main(["list", "--help"]) == 0
     assert app_module.main(["--version"]) == 0
+
+
+def test_a_plugin_that_is_installed_meanwhile_is_found(install):
+    assert "losses/bad/net" not in registry.LOSSES.names()
+    install(
+        "from registry import LOSSES\n@LOSSES.register_module('losses/bad/net')\nclass Net: ..."
+    )
+    assert registry.LOSSES.get("losses/bad/net").__module__ == "bad_plugin"
+
+
+def test_a_plugin_whose_path_python_has_not_read_advises_a_restart(install, capsys):
+    install("", "editable_elsewhere:Net")
+    assert "restart Python or the kernel" in line_of(capsys)

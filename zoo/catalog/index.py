@@ -95,6 +95,9 @@ def find_entry(name: str) -> Entry:
     if normalized in all_methods():
         hint = f" It is a method: `keypoint-zoo list --method {normalized}` shows its entries."
     plugin_errors = "".join(f" {problem}" for problem in _plugin_indices()[1])
+    known = {index.provider for index in _plugin_indices()[0]}
+    if not plugin_errors and (new := {*map(_distribution_name, _entry_points())} - known):
+        hint += f" The plugin {min(new)} is new; restart Python or the kernel to find its entries."
     raise UnknownEntryError(
         f"There is no zoo entry '{name[:99]}'.{hint} See `keypoint-zoo list`. For a Hub "
         f"repository write hf:owner/name, for a folder dir:path.{plugin_errors}"

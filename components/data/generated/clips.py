@@ -7,13 +7,14 @@ from typing import Any, ClassVar
 import numpy as np
 
 from components.data.generated.arguments import check_choices, check_minima
+from components.data.indexing import MapStyleDataset
 from registry.image_size import ImageSize, as_pair
 from registry.type_aliases import Array
 
 SPLITS = ("train", "test", "prior")  # the position is part of every seed
 
 
-class GeneratedClips:
+class GeneratedClips(MapStyleDataset):
     """Base of a dataset whose item ``clip * frames_per_clip + t`` is frame ``t`` of a clip.
 
     A subclass sets ``_name``, its registered name for messages, and defines `image`.

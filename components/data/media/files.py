@@ -31,6 +31,10 @@ _HEIF_SIGNATURE = re.compile(rb".{4}ftyp(hei[cxms]|mif1(?!.*avif))", re.DOTALL)
 RECOPY_HINT = "Copy or download it again, or move it away."
 
 
+class DamagedFileError(OSError):
+    """A file can be read, but is empty or cannot be decoded."""
+
+
 def natural_sort_key(path: str | os.PathLike[str]) -> list[tuple[bool, int | str]]:
     """Return a sort key under which frame 10 follows frame 9, zero-padded or not."""
     return [
@@ -103,7 +107,7 @@ def check_readable(path: str | os.PathLike[str]) -> Path:
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from error
     if not signature:
-        raise OSError(f"'{path}' is empty (0 bytes). {RECOPY_HINT}")
+        raise DamagedFileError(f"'{path}' is empty (0 bytes). {RECOPY_HINT}")
     return path
 
 

@@ -27,6 +27,7 @@ from PIL import (
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.files import (
     RECOPY_HINT,
+    DamagedFileError,
     check_readable,
     is_heif,
     natural_sort_key,
@@ -102,6 +103,27 @@ def _folder_white_level(folder: Path, suffix: str, _mtime_ns: int) -> float | No
     return level if num_samples else None
 
 
+def is_intact(path: str | os.PathLike[str]) -> bool:
+    """Return whether a file is a whole JPEG or PNG, sooner than `read_image` and in any thread.
+
+    Raises:
+        OSError: the file cannot be read, is empty, or exceeds the size limit.
+    """
+    path = check_readable(path)
+    if not read_signature(path).startswith((b"\xff\xd8", b"\x89PNG\r\n\x1a\n")):
+        return False
+    _check_declared_size(path)
+    data = path.read_bytes()
+    if not _is_complete(data):
+        return False
+    if data.startswith(b"\x89PNG"):  # its checksums cover all pixels
+        return True
+    with contextlib.suppress(cv2.error):
+        thumbnail = cv2.imdecode(np.frombuffer(data, np.uint8), cv2.IMREAD_REDUCED_GRAYSCALE_8)
+        return thumbnail is not None
+    return False
+
+
 def _decode(path: str | os.PathLike[str]) -> NDArray[Any]:
     """Return an image (H, W, 3) RGB in the file's data type."""
     path = check_readable(path)
@@ -114,15 +136,15 @@ def _decode(path: str | os.PathLike[str]) -> NDArray[Any]:
             with open_with_pillow(path) as pillow_image:
                 pillow_image.load()
         except PILLOW_ERRORS as error:
-            raise OSError(f"'{path}' is damaged or cut short. {RECOPY_HINT}") from error
+            raise DamagedFileError(f"'{path}' is damaged or cut short. {RECOPY_HINT}") from error
     # OpenCV cannot convert floating-point TIFFs to colour while it decodes them
     channels = cv2.IMREAD_ANYCOLOR if data.startswith(TIFF_SIGNATURES) else cv2.IMREAD_COLOR
     try:
         image = cv2.imdecode(np.frombuffer(data, np.uint8), channels | cv2.IMREAD_ANYDEPTH)
     except cv2.error as error:  # image sizes that OpenCV refuses
-        raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
+        raise DamagedFileError(UNDECODABLE_MESSAGE.format(path)) from error
     if image is None:
-        raise OSError(UNDECODABLE_MESSAGE.format(path))
+        raise DamagedFileError(UNDECODABLE_MESSAGE.format(path))
     if image.dtype not in (np.uint8, np.uint16):
         image = image.astype(np.float32)
     conversion = cv2.COLOR_GRAY2RGB if image.ndim == 2 else cv2.COLOR_BGR2RGB
@@ -138,7 +160,7 @@ def _decode_heif(path: Path) -> Frame:
                 return np.repeat(grey[..., None], 3, axis=-1)
             return np.array(image.convert("RGB"))
     except (*PILLOW_ERRORS, RuntimeError) as error:
-        raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
+        raise DamagedFileError(UNDECODABLE_MESSAGE.format(path)) from error
 
 
 def _import_heif_parser(path: Path) -> Callable[[Path], Image.Image]:
@@ -217,7 +239,7 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
             width, height = image.size
             transposed = image.getexif().get(_EXIF_ORIENTATION, 1) >= 5  # 5 to 8 swap the axes
     except PILLOW_ERRORS as error:
-        raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
+        raise DamagedFileError(UNDECODABLE_MESSAGE.format(path)) from error
     return (height, width) if transposed else (width, height)
 
 

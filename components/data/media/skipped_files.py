@@ -12,18 +12,24 @@ from registry.runtime.progress import write_line
 
 MAX_LISTED_FILES = 20  # in one note
 MEDIA = "an image or a video"
+# Taking these from a folder would change the frames of existing runs, results and labels.
+OTHER_PHOTO_SUFFIXES = (".avif", ".heic", ".heif", ".jfif", ".jpe", ".jp2")
+RENAME_HINT = " To use them, add .jpg to their names; the content decides the format."
 
 
-def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) -> None:
+def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) -> list[str]:
     """Write on stderr which files and subfolders of a folder are not read, except hidden ones.
 
     Args:
         folder: as it was given. Nothing is written if it is a file.
         read: the files in it or below it that are read, with paths that begin like the folder's.
         expected: what a file should be, for the note on those that are not.
+
+    Returns:
+        The lines that were written.
     """
     if not folder.is_dir():
-        return
+        return []
     used = set(read)
     parents = {path.parent for path in used}
     used_folders = parents | {above for parent in parents for above in parent.parents}
@@ -33,11 +39,15 @@ def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) ->
             subfolders += [path] * _has_files(path)
         else:
             (videos if expected == MEDIA and is_video(path) else others).append(path)
-    for kind, paths in (("subfolders", subfolders), ("videos", videos)):
-        if paths:
-            write_line(f"Skipped these {kind}: {_list(paths, 'of them')}. Give each by itself.")
-    for note in describe_skipped(others, expected):
+    notes = [
+        f"Skipped these {kind}: {_list(paths, 'of them')}. Give each by itself."
+        for kind, paths in (("subfolders", subfolders), ("videos", videos))
+        if paths
+    ]
+    notes += describe_skipped(others, expected)
+    for note in notes:
         write_line(note)
+    return notes
 
 
 def report_all_but_images(path: Path) -> None:
@@ -53,6 +63,7 @@ def describe_skipped(paths: Sequence[Path], expected: str = MEDIA) -> list[str]:
         by_suffix[path.suffix.lower()].append(path)
     return [
         f"Skipped, as not recognized as {expected}: {_list(files, (suffix or 'such') + ' files')}."
+        + (RENAME_HINT if expected == MEDIA and suffix in OTHER_PHOTO_SUFFIXES else "")
         for suffix, files in by_suffix.items()
     ]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import numpy as np
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, from_dense, keypoint_indices, to_dense
 from components.data.media.bit_depth import sample_indices
+from components.data.media.damaged_images import check_images, describe_damage
 from components.data.media.resize import (
     Crop,
     check_crop,
@@ -20,17 +22,18 @@ from components.data.media.resize import (
     fit_size,
     to_normalized,
 )
-from components.data.media.skipped_files import report_skipped
+from components.data.media.skipped_files import MAX_LISTED_FILES, report_skipped
 from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
 from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
-from registry.findings import warn, with_origin
+from registry.findings import Finding, warn, with_origin
 from registry.framing import Framing
 from registry.image_size import ImageSize, as_pair, aspect_of
-from registry.runtime.progress import track_progress
+from registry.io.folders import LeftOut
+from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 
 OPEN_VIDEOS = 8  # file handles kept open if frames do not fit into memory
@@ -45,7 +48,14 @@ class FileFrames:
         lengths: (C,) number of frames of each clip.
         skipped_clips: names of those with fewer than `shortest` frames, which are left out.
         labelled: positions, among the frames of all clips, of those with keypoints.
+        damage: a finding for each file that is left out, or read only in part.
+        skipped_notes: lines on the files that are neither images nor videos.
+        found_files: `list_files` with the damaged images among them.
     """
+
+    damage: Sequence[Finding] = ()
+    skipped_notes: Sequence[str] = ()
+    found_files: Sequence[Path] = ()
 
     def __init__(
         self,
@@ -67,14 +77,18 @@ class FileFrames:
         self._image_size, self._fit, self._crop = image_size, fit, crop
         self._recent: list[VideoReader] = []
         self._sizes: dict[tuple[int, int], tuple[int, int]] = {}  # (width, height) of originals
+        left_out = LeftOut(OSError)
         clips = (
             clips_from_table(root, annotations, clip_columns)
             if annotations and clip_columns
-            else find_clips(root, strip)
+            else find_clips(root, strip, left_out=left_out)
         )
         if not (annotations and clip_columns):  # or the table has chosen the files
             tables = [Path(annotations), root / Path(annotations).name] if annotations else []
-            report_skipped(root, [*tables, *(path for clip in clips for path in clip.paths)])
+            files = [path for clip in clips for path in clip.paths]
+            self.skipped_notes = report_skipped(
+                root, [*tables, *files, *map(Path, left_out.errors)]
+            )
         selected = [
             clip
             for clip in clips
@@ -90,35 +104,60 @@ class FileFrames:
             include, exclude, lambda text: any(fnmatchcase(n, text) for n in names), root, names
         )
         frame_bytes = 3 * math.prod(as_pair(image_size))
-        self._index_clips(selected, shortest, limit=cache_mb * 2**20 // frame_bytes)
+        check_images([p for clip in selected if not clip.one_file for p in clip.paths], left_out)
+        found = self._index_clips(selected, shortest, cache_mb * 2**20 // frame_bytes, left_out)
+        self.found_files = [file for clip in found for file in clip.paths]
         if not self._clips:
+            left_out.raise_first()
             raise ValueError(
                 f"datasets/frames: '{selected[0].paths[0]}' has 1 frame; a pair needs "
                 "two. Use pair='same', videos, or folders of frames."
             )
+        self._report_damage(left_out)
         if crop is not None:
             check_crop(crop, self._clips[0].size(0), "datasets/frames: crop")
         self.keypoint_names: tuple[str, ...] = ()
         self.edges: tuple[tuple[int, ...], ...] = ()
         self._rows: dict[int, int] = {}  # row of the annotations, by frame
         if annotations:
-            is_filtered = bool(include or exclude or self.skipped_clips)
-            self._read_labels(annotations, root, is_filtered)
+            is_filtered = bool(include or exclude or self.skipped_clips or left_out.errors)
+            self._read_labels(annotations, root, is_filtered, found)
             self.keypoint_names, self.edges = self._labels.names, self._labels.edges
         if edges:
             self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in edges)
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
         self.labelled = np.array(sorted(self._rows), np.int64)
 
-    def _read_labels(self, file: str, root: Path, is_filtered: bool) -> None:
-        """Read the labels, and find the one row of each labelled frame."""
+    def _report_damage(self, left_out: LeftOut) -> None:
+        findings = list(map(describe_damage, left_out.errors.values()))
+        for finding in findings[:MAX_LISTED_FILES]:
+            write_line(finding)
+        if len(findings) > MAX_LISTED_FILES:
+            write_line(f"left out: {len(findings) - MAX_LISTED_FILES} more damaged files")
+        for clip in self._clips:
+            if clip.reader is not None and clip.reader.missing:  # the reader has warned
+                message = "left out: at least {count} frames of '{path}', which is damaged"
+                values = {"count": clip.reader.missing, "path": clip.paths[0]}
+                findings.append(Finding("damaged_video", message, "warning", **values))
+        self.damage = findings
+
+    def _read_labels(self, file: str, root: Path, is_filtered: bool, found: list[Clip]) -> None:
+        """Read the labels, and find the one row of each labelled frame.
+
+        They are matched with the clips as ``found``, since a frame's number counts damaged images.
+        """
         labels, sizes = read_labels(file).without_boxes(), self.lengths.tolist()
         for note in labels.notes:
             warn(with_origin(note, "datasets/frames", "label_note"), stacklevel=4)
-        recordings = [clip.describe([root], length) for clip, length in zip(self._clips, sizes)]
+        recordings = [clip.describe([root], length) for clip, length in zip(found, sizes)]
         labels = match_frames(labels, file, recordings, "datasets/frames", is_partial=is_filtered)
         self._labels = _concatenate_individuals(labels)
-        for (clip, t), rows in self._labels.rows_by_place().items():
+        positions = [{path: t for t, path in enumerate(clip.paths)} for clip in self._clips]
+        for (clip, number), rows in self._labels.rows_by_place().items():
+            is_whole = found[clip] is self._clips[clip]
+            t = number if is_whole else positions[clip].get(found[clip].paths[number])
+            if t is None:
+                continue
             if len(rows) > 1:
                 raise ValueError(
                     f"datasets/frames: '{file}' has {len(rows)} individuals in "
@@ -128,34 +167,48 @@ class FileFrames:
                 )
             self._rows[int(self._starts[clip]) + t] = rows[0]
 
-    def _index_clips(self, clips: list[Clip], shortest: int, limit: int) -> None:
-        """Count the frames, and cache those decoded on the way if all fit into the cache."""
+    def _index_clips(
+        self, clips: list[Clip], shortest: int, limit: int, left_out: LeftOut
+    ) -> list[Clip]:
+        """Count the readable frames, and return the clips that are used, as they were given."""
         self._clips: list[Clip] = []
         self.skipped_clips: list[str] = []
         self._cache: list[Array | None] | None = []  # one entry per frame; None: too many frames
-        lengths = []
-        for clip in clips:
-            length = 0
-            resized: list[Array | None] = []
-            frames: Iterable[Array | None] = [None] * len(clip.paths)
-            if clip.one_file:
-                expected = None if clip.reader is None else clip.reader.expected_length
-                frames = track_progress(clip.frames(), expected, f"reading {clip.paths[0].name}")
-            for frame in frames:
-                length += 1
-                if self._cache is None or len(self._cache) + length > limit:
-                    self._cache = None
-                else:
-                    resized.append(None if frame is None else self._resize(frame))
-            if length < shortest:
-                self.skipped_clips.append(clip.name)
+        lengths, used = [], []
+        for found in clips:
+            paths = [path for path in found.paths if str(path) not in left_out.errors]
+            if not paths:
                 continue
-            self._clips.append(clip)
-            lengths.append(length)
-            if self._cache is not None:
-                self._cache += resized
+            clip = found if len(paths) == len(found.paths) else replace(found, paths=paths)
+            with left_out.trying(paths[0], announce=False):
+                length, resized = self._count_frames(clip, limit)
+                if length < shortest:
+                    self.skipped_clips.append(clip.name)
+                    continue
+                self._clips.append(clip)
+                used.append(found)
+                lengths.append(length)
+                if self._cache is not None:
+                    self._cache += resized
         self.lengths: Array = np.array(lengths, np.int64)
         self._starts = np.cumsum(self.lengths) - self.lengths
+        return used
+
+    def _count_frames(self, clip: Clip, limit: int) -> tuple[int, list[Array | None]]:
+        """Return a clip's length, and the frames decoded on the way if all fit into the cache."""
+        length = 0
+        resized: list[Array | None] = []
+        frames: Iterable[Array | None] = [None] * len(clip.paths)
+        if clip.one_file:
+            expected = None if clip.reader is None else clip.reader.expected_length
+            frames = track_progress(clip.frames(), expected, f"reading {clip.paths[0].name}")
+        for frame in frames:
+            length += 1
+            if self._cache is None or len(self._cache) + length > limit:
+                self._cache = None
+            else:
+                resized.append(None if frame is None else self._resize(frame))
+        return length, resized
 
     def names(self) -> list[str]:
         """Return the names of all clips."""

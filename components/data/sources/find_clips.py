@@ -158,6 +158,7 @@ def find_clips(
         is_other = not strip and not is_image(root) and not is_still_image(check_readable(root))
         return [Clip(root.stem, [root], strip, force_video=is_other)]
     clips, left_out = [], left_out or LeftOut()
+    others = [] if skipped is None else skipped
     for folder, subfolders, files in os.walk(root, followlinks=True):
         subfolders[:] = [name for name in subfolders if not name.startswith(".")]
         images = []
@@ -169,8 +170,8 @@ def find_clips(
                 name = path.relative_to(root).with_suffix("").as_posix()
                 with left_out.trying(path, announce=False):
                     clips.append(Clip(name, [path], strip, force_video=not strip))
-            elif skipped is not None:
-                skipped.append(path)
+            else:
+                others.append(path)
         if images:
             name = Path(folder).relative_to(root).as_posix()
             images.sort(key=natural_sort_key)
@@ -179,7 +180,7 @@ def find_clips(
         for name, error in left_out.errors.items():
             if Path(name).is_relative_to(root):
                 raise error
-        detail = f" {describe_skipped(skipped)[0]}" if skipped else ""
+        detail = f" {describe_skipped(others)[0]}" if others else ""
         raise FileNotFoundError(
             f"no image or video in folder '{root}' or below. Set root= to a "
             f"folder of images, a folder of clips, or a video file.{detail}"

@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 from registry import ENCODERS
 from registry.contract import Encoding
+from registry.ports import Port
 
 
 class Block(nn.Module):
@@ -48,6 +49,9 @@ class ConvNext(nn.Module):
     Source: convnext fig 4
     Differs: one resolution instead of four; no layer scale, no stochastic depth
     """
+
+    # This says which argument to set, so that the maps fit the part that reads them.
+    fills = (Port("maps", channels="out_channels"),)
 
     def __init__(
         self,

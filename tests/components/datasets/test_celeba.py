@@ -85,3 +85,15 @@ def test_errors_say_what_to_get(root, tmp_path):
     (tmp_path / "Anno/list_landmarks_align_celeba.txt").write_text(f"1\nx\n{file(1)}" + " 1" * 10)
     with pytest.raises(FileNotFoundError, match=r"no file '.*000001\.jpg' \(or \.png\)"):
         CelebA(root=str(tmp_path), split="mafl_train").keypoints(0)
+
+
+def test_a_damaged_image_is_replaced_in_training_but_not_in_the_test(tmp_path, capsys):
+    root = celeba(tmp_path, 20)
+    for number in (2, 11):
+        next(tmp_path.rglob(file(number))).write_bytes(b"<html>")
+    train = CelebA(root=root)
+    [name] = {train.sample(0, np.random.default_rng(0))["name"] for _ in range(2)}
+    assert name != "train/000002"
+    assert capsys.readouterr().err.count(file(2)) == 1
+    with pytest.raises(OSError, match=file(11)):
+        CelebA(root=root, split="mafl_test").sample(0, np.random.default_rng(0))

@@ -9,6 +9,8 @@ import pytest
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
+from registry.data.digests import digest_training_data
+from registry.io.provenance import digest_files, write_record
 from registry.roles import DATASETS
 from zoo.cli import main
 
@@ -330,3 +332,19 @@ def test_halves_of_a_clip_never_meet(clips):
     assert {t for clip, t in seen["first"] if clip == 20} == set(range(6))
     assert {t for clip, t in seen["second"] if clip == 20} == set(range(6, 12))
     assert {t for clip, t in seen["first"] if clip == 10} == {0, 1}
+
+
+def test_labels_stay_with_their_images_beside_a_damaged_one(tmp_path):
+    for name in "ac":
+        save(tmp_path / f"{name}.png", np.zeros((10, 10, 3), np.uint8))
+    (tmp_path / "b.png").write_text("text")
+    labels = tmp_path / "labels.csv"
+    labels.write_text("file,nose_x,nose_y\na.png,2,2\nb.png,4,4\nc.png,7,7\n")
+    frames = Frames(root=str(tmp_path), image_size=8, annotations=str(labels), labelled_only=True)
+    found = {item["name"][-1]: item["keypoints"][0, 0] for item in frames}
+    assert found == pytest.approx({"a": -0.5, "c": 0.5})
+
+    # A run of an earlier release has the digest of all files.
+    former = {"data.train": digest_files([*sorted(tmp_path.glob("*.png")), labels])}
+    write_record(tmp_path / "run", "train", former)
+    assert digest_training_data(lambda _: frames, tmp_path / "run", ["train"]) == former

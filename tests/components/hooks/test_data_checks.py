@@ -41,7 +41,8 @@ def check(train=FRAMES, cfg=None, **sections):
     job = SimpleNamespace(data=data, datasets=LazyDatasets(data), data_descriptions={})
     job.findings = []
     job.module = SimpleNamespace(pipeline=NearPrior(num_landmarks=5))
-    job.progress = SimpleNamespace(say=lines.append)
+    job.progress = SimpleNamespace(say=lines.append, log=lambda line: None)
+    job.work_dir = Path("run")
     match_prior_to_frames(cfg or {}, job.datasets)
     Summary().check_data(job)
     return job, "\n".join(lines)

@@ -12,7 +12,8 @@ import torch
 import yaml
 from mmengine.config import Config
 
-from registry import load_config
+from registry import ENCODERS, load_config
+from registry.config.loaded import describe_ignored_variables
 
 
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, load_config])
@@ -43,3 +44,24 @@ def test_it_is_stored_like_a_dict(tmp_path):
     assert Config(cfg).to_dict() == cfg
     torch.save({"config": cfg}, tmp_path / "own.pth")
     assert torch.load(tmp_path / "own.pth", weights_only=True) == {"config": cfg}
+
+
+def test_a_variable_that_can_no_longer_apply_is_named():
+    cfg = load_config("thewlis_photos")
+    assert not describe_ignored_variables(cfg)
+    [note] = describe_ignored_variables({**cfg, "num_landmarks": 10})
+    assert note.startswith("num_landmarks is 10, but model.encoder.num_landmarks is 30")
+
+
+@pytest.mark.slow
+def test_a_plugin_without_ports_gets_the_channels_that_it_requires():
+    @ENCODERS.register_module("encoders/own/required")
+    class Encoder(torch.nn.Conv2d):
+        def __init__(self, out_channels: int):
+            super().__init__(3, out_channels, 4, 4)
+
+    try:
+        cfg = load_config("thewlis_photos", {"model.encoder.type": "encoders/own/required"})
+    finally:
+        del ENCODERS.module_dict["encoders/own/required"]
+    assert cfg["model"]["encoder"] == {"type": "encoders/own/required", "out_channels": 30}

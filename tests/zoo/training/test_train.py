@@ -101,3 +101,21 @@ def test_keypoints_are_scored_against_labels():
     assert "5.00 px" in repr(scores)
     with pytest.raises(ValueError, match="give their labels"):
         zoo.evaluate(labels)
+
+
+@pytest.mark.promise("Nothing is dropped silently")
+def test_damaged_files_are_listed_and_change_nothing():
+    options = {"data.test": {"type": "datasets/frames", "root": "photos", "image_size": 32}}
+    clean = zoo.train("tiny.py", "photos", work_dir="clean", options=options)
+    whole = Path("photos/0.jpg").read_bytes()
+    unread = {"1_cut.jpg": whole[:900], "2.png": b"", "3.webp": b"<html>", "other.jfif": whole}
+    unread |= {"empty.mp4": b"", "page.mp4": b"<html>"}
+    for name, content in unread.items():
+        Path("photos", name).write_bytes(content)
+    run = zoo.train("tiny.py", "photos", options={**options, "train.iterations": 1})
+    assert all(name in Path(run, "log.txt").read_text() for name in unread)
+    assert "damaged files are left out, wholly or in part (5)" in run.summary
+    Path("photos/2.png").unlink()  # as the message advises
+    run = zoo.train("tiny.py", "photos", options=options, resume=True)
+    assert_same_weights(run, clean)
+    assert run.scores[0]["value"] == clean.scores[0]["value"]
