@@ -42,7 +42,7 @@ def test_a_sweep_refuses_the_folder(configs, release, tmp_path):
     (tmp_path / "plan.json").write_text(json.dumps({"config": stored, "seconds": 1, "paces": {}}))
     (tmp_path / sweep.MAIN_STAGE).mkdir()
     RunRecord(release=release, config="discovery_frames").save(tmp_path / sweep.MAIN_STAGE)
-    run = SimpleNamespace(folder=tmp_path, seconds=1, load_config=lambda: changed)
+    run = SimpleNamespace(given=(), folder=tmp_path, seconds=1, load_config=lambda: changed)
     with pytest.raises(ConfigError, match=r"train\.seed") if release else nullcontext():
         sweep.check_resumable(run)
 
