@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from registry._compat import import_paths as _import_paths  # noqa: F401  before any renamed module
+from registry.advice import public_function
 from registry.build import build
 from registry.config import load_config
 from registry.errors import ConfigError, explain_system_libraries
@@ -71,6 +72,7 @@ __all__ = [
 ]
 
 
+@public_function
 @explain_system_libraries()
 def train(
     cfg: Mapping[str, Any] | Config | str | Path,

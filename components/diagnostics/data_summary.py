@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Any, cast
 
@@ -39,7 +40,8 @@ def describe_left_out(dataset: Any, split: str) -> list[str]:
 
 def list_unread_files(datasets: Sequence[Any]) -> tuple[list[Finding], list[str]]:
     """Return what datasets have said of damaged files, and of files of other kinds, each once."""
-    layers = [layer for dataset in datasets for layer in iter_layers(dataset)]
+    joined = [each._datasets for each in datasets if is_dataset(each, "self_training")]
+    layers = [layer for dataset in chain(datasets, *joined) for layer in iter_layers(dataset)]
     sources = [getattr(layer, "_clips", None) for layer in layers]
     files = [source for source in sources if isinstance(source, FileFrames)]
     damage = dict.fromkeys(finding for each in files for finding in each.damage)

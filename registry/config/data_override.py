@@ -47,6 +47,7 @@ from registry.image_size import is_pair
 from registry.type_aliases import PathLike
 
 TRAINING_DATASETS = ("train", "prior")
+RECORDING_ARGUMENTS = ("frame_dataset", "unlabelled")  # of datasets that wrap the user's frames
 CONFIG_SUFFIXES = (".py", ".json", *YAML_SUFFIXES)
 
 
@@ -87,12 +88,14 @@ def root_option(source: Path | Mapping[str, Any], data: PathLike) -> dict[str, s
     dataset = read_config(source, {}).get("data", {}).get("train") or {}
     key = "data.train"
     while "root" not in dataset:
-        if not (dataset := dataset.get("frame_dataset")):
+        inner = next((name for name in RECORDING_ARGUMENTS if dataset.get(name)), None)
+        if inner is None:
             raise ConfigError(
                 f"--data: this config cannot learn from '{root}', as its data.train has no root. "
                 "Choose one for recordings, such as discovery_pose, imm_video or imm_photos."
             )
-        key += ".frame_dataset"
+        dataset = dataset[inner]
+        key += f".{inner}"
     return {f"{key}.root": root}
 
 

@@ -80,7 +80,7 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
     if resume is None:
         if last.is_file():
             raise ConfigError(
-                f"{work_dir} already holds a run. Add --resume (in Python: resume=True) to "
+                f"{work_dir} already holds a run. Add --resume to "
                 "continue it, give another --work-dir, or move it away."
             )
         return None

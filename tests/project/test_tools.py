@@ -321,8 +321,8 @@ def test_a_training_image_that_cannot_be_read(tmp_path, workers, monkeypatch, ca
     words = train_command(write_config(tmp_path), tmp_path / "work", "--cfg-options")[2:]
     options = (f"data.train={data!r}", f"data.workers={workers}")
     done = inside("train", *words, *options, monkeypatch=monkeypatch, capsys=capsys)
-    assert assert_refused(done) == (
-        f"error: '{bad}' cannot be decoded as an image. Copy or download it again, or move it away."
+    assert assert_refused(done).endswith(
+        f"'{bad}' cannot be decoded as an image. Copy or download it again, or move it away."
     )
 
 
@@ -504,7 +504,7 @@ def test_a_run_is_not_overwritten(run, monkeypatch, capsys):
     before = (work / "last.pth").read_bytes()
     done = inside("train", *train_command(config, work)[2:], monkeypatch=monkeypatch, capsys=capsys)
     assert assert_refused(done) == (
-        f"error: {work} already holds a run. Add --resume (in Python: resume=True) to "
+        f"error: {work} already holds a run. Add --resume to "
         f"continue it, give another --work-dir, or move it away."
     )
     assert (work / "last.pth").read_bytes() == before

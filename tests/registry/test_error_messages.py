@@ -93,8 +93,7 @@ def test_a_missing_release_of_human36m(tmp_path):
 def test_an_image_that_cannot_be_read(tmp_path, content, text):
     path = tmp_path / "a.png"
     path.write_bytes(content)
-    dataset = frames(tmp_path, pair="same")
-    assert error_of(OSError, dataset.sample, 0, np.random.default_rng(0)) == text.format(path)
+    assert error_of(ConfigError, frames, tmp_path, pair="same").endswith(text.format(path))
 
 
 def test_a_truncated_image_is_named(tmp_path):
@@ -102,8 +101,7 @@ def test_a_truncated_image_is_named(tmp_path):
     cv2.imwrite(str(tmp_path / "a.png"), noise)
     path = tmp_path / "a.png"
     path.write_bytes(path.read_bytes()[:40])
-    dataset = frames(tmp_path, pair="same")
-    assert error_of(OSError, dataset.sample, 0, np.random.default_rng(0)) == (
+    assert error_of(ConfigError, frames, tmp_path, pair="same").endswith(
         f"'{path}' is damaged or cut short. Copy or download it again, or move it away."
     )
 
@@ -122,8 +120,8 @@ def test_an_empty_video(tmp_path):
     path = tmp_path / "one.mp4"
     path.write_bytes(b"")
     assert error_of(ConfigError, frames, path) == (
-        f"data.train: datasets/frames: OSError: '{path}' is empty (0 bytes). Copy or download it "
-        "again, or move it away."
+        f"data.train: datasets/frames: DamagedFileError: '{path}' is empty (0 bytes). Copy or "
+        "download it again, or move it away."
     )
 
 

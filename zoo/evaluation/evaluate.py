@@ -122,6 +122,7 @@ def score(
     if frames:
         cfg["data"] = _data_of_frames(model, cfg, frames, without_labels)
         cfg = load_config(cfg, {k: v for k, v in (options or {}).items() if k.startswith("data.")})
+        _check_has_labels(cfg["data"]["test"])
     datasets = LazyDatasets(parse_section(cfg, "data"))
     start = None if run is None else read_start(run.state or checkpoint.load(run.checkpoint))
     if without_labels:
@@ -177,6 +178,14 @@ def _data_of_frames(
     if "frame_dataset" in (data.get("test") or {}):  # clips, as for a forecast
         splits["test"] = {**data["test"], "frame_dataset": splits["test"]}
     return {**data, **splits, "optional": []}
+
+
+def _check_has_labels(node: Mapping[str, Any]) -> None:
+    if node.get("labelled_only") and not (node.get("annotations") or is_prepared(node["root"])):
+        raise ConfigError(
+            f"'{node['root']}' has no labels to score on. Prepare it with its labels, or add "
+            "--without-labels."
+        )
 
 
 def _warn_of_other_framing(model: Model, datasets: LazyDatasets) -> None:

@@ -65,3 +65,8 @@ def test_a_plugin_without_ports_gets_the_channels_that_it_requires():
     finally:
         del ENCODERS.module_dict["encoders/own/required"]
     assert cfg["model"]["encoder"] == {"type": "encoders/own/required", "out_channels": 30}
+
+
+def test_frames_reach_the_dataset_that_reads_them(tmp_path):
+    for name, inner in (("discovery_pose", "frame_dataset"), ("mocap_frames", "unlabelled")):
+        assert load_config(name, data=tmp_path)["data"]["train"][inner]["root"] == str(tmp_path)

@@ -63,6 +63,8 @@ def test_it_gives_the_weights_and_scores_of_the_commands(capsys):
         assert f"{row['value']:.3f}" in repr(scores)
     assert model.training
     assert zoo.evaluate(run, "photos")[0]["n"] == 8
+    with pytest.raises(ConfigError, match="'photos' has no labels"):
+        zoo.evaluate(run, "photos", protocol="imm_photos:regression")
     assert "health" in repr(zoo.evaluate(run, "photos", without_labels=True))
 
 
