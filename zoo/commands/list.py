@@ -18,6 +18,7 @@ from zoo.catalog import overview
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
 from zoo.catalog.index import all_methods
 from zoo.catalog.method import KINDS, Method
+from zoo.catalog.subjects import SYNONYMS
 from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_table, notice
 
 WIDTH = 100
@@ -26,19 +27,26 @@ MAX_NAME_WIDTH = 32  # a longer name would leave too little of each summary besi
 HINTS = (
     "A method may have bundled weights, which are mostly examples, its authors' weights, or both.",
     "Train with `keypoint-zoo train CONFIG`. A paper's config needs its dataset and a GPU.",
-    'For more, see `keypoint-zoo info NAME`, `list --method METHOD`, or `list "*"` for all.',
+    'For more, see `keypoint-zoo info NAME`, `list faces`, `list --method METHOD`, or `list "*"`.',
 )
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument(
-        "pattern", nargs="*", metavar="PATTERN", help="glob pattern of names, such as 'fomm-*'"
+        "pattern",
+        nargs="*",
+        metavar="PATTERN",
+        help="glob pattern of names, such as 'fomm-*', or a subject, such as faces",
     )
     for name in ("method", "exclude", "task", "dataset", "license", "architecture"):
         subject = "names to leave out" if name == "exclude" else f"the {name}"
         text = f"a pattern of {subject}; may be repeated"
         parser.add_argument(f"--{name}", action="append", metavar="PATTERN", help=text)
+    text = f"one of {', '.join(SYNONYMS)}; may be repeated"
+    parser.add_argument("--subject", action="append", help=text)
+    text = "only entries that have weights"
+    parser.add_argument("--pretrained", action="store_true", default=None, help=text)
     parser.add_argument("--metric", help="only entries with such a result: 'regression<=5'")
     text = "search the Hub instead of the index"
     parser.add_argument(

@@ -11,6 +11,7 @@ from typing import Any, Literal
 
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries
+from zoo.catalog.subjects import SUBJECT_OF_WORD, find_subjects, parse_subject
 from zoo.errors import ZooError
 from zoo.models import installed
 
@@ -37,6 +38,8 @@ def list_entries(
     sort: str = "name",
     namespace: str | None = None,
     method: str | Iterable[str] | None = None,
+    subject: str | Iterable[str] | None = None,
+    pretrained: bool = False,
 ) -> list[Entry]:
     """Return the entries that match all filters; uses the network only with ``source="hub"``.
 
@@ -52,9 +55,12 @@ def list_entries(
         sort: ``name`` (2 before 10), or a metric, best first and entries without it last.
         namespace: as for ``zoo.load``. Its weights are listed once they are in the Hub's cache.
         method: a glob of the method, such as ``fomm``, or a list of them.
+        subject: ``faces``, ``people``, ``animals``, ``rodents`` and so on, or a list of which one
+            must match. Such a word also serves as a ``pattern``, unless an entry has that name.
+        pretrained: True for only the entries that have weights, which ``zoo.load`` takes.
 
     Raises:
-        ValueError: ``metric``, ``source`` or ``sort`` is not valid.
+        ValueError: ``metric``, ``source``, ``sort`` or ``subject`` is not valid.
 
     Example:
         >>> [entry.name for entry in list_entries("fomm-*", dataset="voxceleb*", exclude="*flow*")]
@@ -83,9 +89,19 @@ def list_entries(
         )
 
     included, excluded = _to_globs(pattern), _to_globs(exclude)
-    entries = [
-        e for e in entries if name_matches(e.name, included) and not name_matches(e.name, excluded)
-    ]
+    words = [word for word in included if word in SUBJECT_OF_WORD]
+    searched = {
+        parse_subject(word)
+        for word in words
+        if not any(name_matches(e.name, [word]) for e in entries)
+    }
+    entries = [e for e in entries if name_matches(e.name, included) or searched & find_subjects(e)]
+    entries = [entry for entry in entries if not name_matches(entry.name, excluded)]
+    if subject is not None:
+        wanted = set(map(parse_subject, _to_globs(subject)))
+        entries = [entry for entry in entries if wanted & find_subjects(entry)]
+    if pretrained:
+        entries = [entry for entry in entries if entry.weights != "none"]
     filters = {"task": task, "dataset": dataset, "license": license, "architecture": architecture}
     for key, patterns in {**filters, "method": method}.items():
         if patterns is not None:

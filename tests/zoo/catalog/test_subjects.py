@@ -1,0 +1,39 @@
+"""Searching the zoo by subject, and for entries with weights."""
+
+import pytest
+
+import zoo
+from zoo.catalog.subjects import find_subjects
+from zoo.cli import main
+
+
+@pytest.mark.parametrize(
+    ("word", "found", "other"),
+    [
+        ("Face", "flow-portraits", "named-person-v2"),
+        ("humans", "factorized-bbc", "fomm-vox"),
+        ("animals", "named-worm", "fomm-puppets"),
+        ("rat", "named-treadmill", "named-bees"),
+    ],
+)
+def test_a_subject_is_a_filter_and_a_pattern(word, found, other):
+    names = zoo.names(subject=word)
+    assert names == zoo.names(word)
+    assert found in names
+    assert other not in names
+
+
+def test_every_entry_of_a_named_dataset_has_a_subject():
+    assert {entry.dataset for entry in zoo.list() if not find_subjects(entry)} == {"own"}
+
+
+def test_pretrained_leaves_out_entries_without_weights(capsys):
+    assert zoo.names("faces", pretrained=True) == ["flow-portraits"]
+    assert main(["list", "--subject", "faces", "--pretrained"]) == 0
+    _, row = capsys.readouterr().out.splitlines()
+    assert row.startswith("flow-portraits")
+
+
+def test_an_unknown_subject_names_the_known_ones():
+    with pytest.raises(ValueError, match=r"subject 'horses'\. Give one of faces, people, animals"):
+        zoo.list(subject="horses")

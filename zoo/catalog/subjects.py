@@ -1,0 +1,49 @@
+"""What the entries are models of, in the words that users search for."""
+
+from __future__ import annotations
+
+from zoo.catalog.entry import Entry
+
+# subject -> the other words for it, in a search or in the name of an entry
+SYNONYMS = {
+    "faces": ("face", "portrait", "portraits"),
+    "people": ("person", "persons", "human", "humans", "body", "bodies"),
+    "animals": ("animal",),
+    "rodents": ("rodent", "mouse", "mice", "rat", "rats"),
+    "insects": ("insect", "bee", "bees"),
+    "worms": ("worm",),
+    "birds": ("bird",),
+    "cats": ("cat",),
+    "robots": ("robot",),
+    "puppets": ("puppet",),
+}
+ANIMALS = frozenset({"rodents", "insects", "worms", "birds", "cats"})
+# subject -> the datasets that show it, but have none of its words in their names
+DATASETS = {
+    "faces": ("300w", "celeba", "mtfl", "multi-pie", "uva-nemo", "voxceleb1", "voxceleb2"),
+    "people": (
+        *("bbc-pose", "deepfashion", "fashion", "figures", "human36m", "jhmdb", "kth", "lsp"),
+        *("mpi-inf-3dhp", "penn-action", "taichi", "taichi-hd"),
+    ),
+    "animals": ("mgif",),
+    "rodents": ("calms21",),
+    "birds": ("cub",),
+    "robots": ("bair",),
+}
+SUBJECT_OF_WORD = {word: name for name, words in SYNONYMS.items() for word in (name, *words)}
+
+
+def parse_subject(word: str) -> str:
+    """Return the subject that a word in lower case means; raise ValueError if it means none."""
+    if word not in SUBJECT_OF_WORD:
+        raise ValueError(f"no entry has the subject '{word}'. Give one of {', '.join(SYNONYMS)}.")
+    return SUBJECT_OF_WORD[word]
+
+
+def find_subjects(entry: Entry) -> set[str]:
+    """Return the subjects of an entry, by its dataset and its name; also of one on the Hub."""
+    name = entry.name.rpartition("/")[2]
+    words = f"{name}-{entry.dataset}".lower().replace("_", "-").split("-")
+    subjects = {SUBJECT_OF_WORD[word] for word in words if word in SUBJECT_OF_WORD}
+    subjects |= {subject for subject, datasets in DATASETS.items() if entry.dataset in datasets}
+    return subjects | {"animals"} if subjects & ANIMALS else subjects
