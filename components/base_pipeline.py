@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 import torch
 from torch import Tensor, nn
@@ -39,6 +39,7 @@ from registry.roles import CRITICS
 __all__ = ["BasePipeline", "RenderingPipeline", "critic_scores", "frozen_call", "read_landmarks"]
 
 STATE_FIELDS = ("states", "true_states")  # of Outputs; as long as its frames
+_NO_GRAD_CODE = torch.no_grad()(lambda: None).__code__  # shared by all that it decorates
 
 
 def read_landmarks(bottleneck: Any, encoding: Encoding | Tensor) -> Landmarks:
@@ -52,6 +53,22 @@ def read_landmarks(bottleneck: Any, encoding: Encoding | Tensor) -> Landmarks:
     if not encoding.extra:
         return landmarks
     return replace(landmarks, extra={**encoding.extra, **landmarks.extra})
+
+
+def predict_with_grad(pipeline: Any, images: Tensor) -> Outputs:
+    """Return what any pipeline's ``predict`` does, without the ``torch.no_grad`` around it.
+
+    Shapes:
+        (B, 3, H, W) in [0, 1] -> Outputs with landmarks
+    """
+    if not torch.is_grad_enabled() and not hasattr(pipeline, "pipeline_class"):
+        return cast(Outputs, pipeline.predict(images))
+    cls = getattr(pipeline, "pipeline_class", type(pipeline))
+    predict = cls.predict
+    # Calling predict itself keeps all that it adds to find_landmarks, also in a user's subclass.
+    if predict.__code__ is _NO_GRAD_CODE:
+        predict = predict.__wrapped__
+    return cast(Outputs, predict(pipeline, images))
 
 
 def _last_steps(series: Tensor | None, steps: int) -> Any:

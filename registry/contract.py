@@ -674,6 +674,10 @@ class Outputs:
         _check_shapes(self)
 
 
+for _class in (Landmarks, Encoding, Appearance, Layers, Motion, Outputs):  # so that parts export
+    torch.export.register_dataclass(_class, serialized_type_name=f"{__name__}.{_class.__name__}")
+
+
 def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:
     """Apply a function to each tensor of a container: list, tuple, mapping or dataclass."""
     if isinstance(container, Tensor):

@@ -15,6 +15,7 @@ from components.data.landmark_cache import fingerprint
 from components.layers.pretrained.backbone import fixed_input_size, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from components.ops.backend.tracing import is_exporting
+from components.ops.grid import at_least_float32
 from registry.contract import Encoding
 from registry.data.feature_cache import FeatureCache, FrozenLayer, active_feature_cache
 from registry.image_size import ImageSize, as_pair
@@ -84,7 +85,7 @@ class Pretrained(BackboneEncoder):
 
     def _frozen_features(self, image: Tensor, last_layer: FrozenLayer | None) -> Tensor:
         """Return the maps after a further frozen layer, if any, from the cache where possible."""
-        if self.frozen and not image.requires_grad and not is_exporting():
+        if self.frozen and not image.requires_grad and not is_exporting() and _has_cache():
             return self._cached_features(image, last_layer)
         return _apply(last_layer, self._features(image))
 
@@ -100,7 +101,8 @@ class Pretrained(BackboneEncoder):
         size = as_pair(self.input_size)
         if image.shape[-2:] != size:
             shrinks = all(old > new for old, new in zip(image.shape[-2:], size))
-            image = F.interpolate(image, size, mode="bilinear", antialias=shrinks)
+            exact = at_least_float32(image)  # a CPU cannot antialias in half precision
+            image = F.interpolate(exact, size, mode="bilinear", antialias=shrinks).to(image.dtype)
         device, image = image.device.type, (image - self.mean) / self.std
         is_mixed = self.amp and fast_bfloat16(
             device, backward=image.requires_grad or not self.frozen
@@ -134,6 +136,12 @@ class Pretrained(BackboneEncoder):
         if versions != self._key_memo[0]:
             self._key_memo = versions, fingerprint(self.backbone.state_dict(), self._settings)
         return self._key_memo[1]
+
+
+@torch.compiler.assume_constant_result  # type: ignore[untyped-decorator]
+def _has_cache() -> bool:
+    """Return whether a feature cache is active; without one, a compiled graph needs no break."""
+    return active_feature_cache() is not None
 
 
 def _list_versions(module: nn.Module) -> list[int]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.base_pipeline import BasePipeline
+from components.base_pipeline import BasePipeline, predict_with_grad
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
 from components.ops.image.rescale import enlarge
@@ -273,13 +273,14 @@ class Forecast(RenderingMixin, BasePipeline):
         """Return the limbs of the image pipeline."""
         return self.image_pipeline.limbs()
 
+    @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
         """Detect the landmarks of images, as the image pipeline does.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
-        return self.image_pipeline.predict(images)
+        return predict_with_grad(self.image_pipeline, images)
 
     def infer(self, batch: Batch) -> Outputs:
         """Return the outputs for evaluation: predictions of the frames after the context.

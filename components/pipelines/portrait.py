@@ -10,11 +10,18 @@ import torch
 from torch import Tensor
 
 from components.base_pipeline import BasePipeline
+from components.ops.backend.tracing import is_exporting
 from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.animation import RenderingMixin
 from components.rendering.portrait.expression import ExpressionTransfer
-from components.rendering.portrait.face_finding import Face, FaceSearch, drawn_points, face_window
+from components.rendering.portrait.face_finding import (
+    OTHER_FACES,
+    Face,
+    FaceSearch,
+    drawn_points,
+    face_window,
+)
 from components.rendering.portrait.face_tracking import FaceTracker
 from components.rendering.portrait.head_warping import HeadWarper
 from components.rendering.portrait.poses import ClipDriver, bend
@@ -23,6 +30,8 @@ from registry.findings import Finding, warn
 from registry.pickles import fills_old_pickles
 from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
 from registry.roles import DETECTORS, PIPELINES
+
+MIN_OTHER_SCORE = 0.8  # relative to the first face's; a collar may just pass min_score
 
 
 @PIPELINES.register_module("pipelines/portrait")
@@ -125,24 +134,43 @@ class Portrait(RenderingMixin, BasePipeline):
     def predict(self, images: Tensor) -> Outputs:
         """Find the landmarks of one face in each image, which takes seconds on a CPU.
 
-        An image without a face gets those of the drawing, with the lowest score.
+        An image without a face gets those of the drawing, with the lowest score. In the
+        landmarks' ``extra``, ``has_other_faces`` (B,) says where the face finder offers more.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
+        if is_exporting() or (torch.is_grad_enabled() and images.requires_grad):
+            raise RuntimeError(
+                "pipelines/portrait searches each image step by step, so its points have no "
+                "gradient and cannot be exported. Use predict."
+            )
+        return self._find_faces(images)
+
+    @torch.no_grad()
+    def _find_faces(self, images: Tensor) -> Outputs:
         search = self.make_face_search()
+        has_others = images.new_zeros(len(images), dtype=torch.bool)
         found_in = face_window(images).repeat(len(images), 1, 1)
         xy = windows.apply(face_window(images), drawn_points(images)).repeat(len(images), 1, 1)
         scores = torch.full_like(xy[..., 0], MIN_SCORE)
         for row, image in enumerate(images):
-            if (face := next(search(image[None]), None)) is not None:
+            faces = search(image[None])
+            if (face := next(faces, None)) is not None:
                 found_in[row] = face.window
                 xy[row] = windows.apply(face.window, face.points)
                 scores[row] = face.score
-        return Outputs(landmarks=Landmarks(xy=xy, score=scores, extra={"window": found_in}))
+                has_others[row] = any(other.score > MIN_OTHER_SCORE * face.score for other in faces)
+        extra = {"window": found_in, OTHER_FACES: has_others}
+        return Outputs(landmarks=Landmarks(xy=xy, score=scores, extra=extra))
 
     def make_face_search(self) -> FaceSearch:
         """Return a function that yields the faces of an image."""
+        if any(weight.dtype in (torch.float16, torch.bfloat16) for weight in self.parameters()):
+            raise ValueError(
+                "pipelines/portrait aligns faces to a fraction of a pixel, which half precision "
+                "cannot hold. Load it in float32; zoo.use_precision lowers its backbone alone."
+            )
         finder: Any = (
             DETECTORS.get("detectors/drawn_face")()
             if self.face_finder is None

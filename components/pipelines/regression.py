@@ -7,7 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.base_pipeline import BasePipeline
+from components.base_pipeline import BasePipeline, predict_with_grad
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Pipeline
 from registry.roles import PIPELINES
@@ -41,7 +41,7 @@ class Regression(BasePipeline):
         return Outputs(landmarks=self._landmarks(need(batch, "driving")))
 
     def _landmarks(self, images: Tensor) -> Landmarks:
-        xy = self.image_pipeline.predict(images).landmarks.xy
+        xy = need(predict_with_grad(self.image_pipeline, images), "landmarks").xy
         with torch.autocast(xy.device.type, enabled=False):  # bfloat16 would be off by pixels
             keypoints = self.linear(xy.flatten(1).to(self.linear.weight.dtype))
         return Landmarks(xy=keypoints.unflatten(1, (-1, 2)))

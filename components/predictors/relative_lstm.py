@@ -107,10 +107,11 @@ class RelativeLstm(nn.Module):
         parts += (15 * (velocity - tracked * body_velocity),)  # type: ignore[assignment]
         body = (10 * body_velocity, seen.mean(dim=2, keepdim=True) * (centre - origin) / size)
         inputs = torch.cat([torch.cat(each, dim=-1).flatten(2) for each in (parts, body)], dim=-1)
+        inputs = inputs.to(self.embed.weight.dtype)
         summary, memory = self.reader(self.dropout(F.gelu(self.embed(inputs))))
         summary = add_condition(summary, self, condition)
         hidden = self.writer(summary[:, -1:].expand(-1, steps, -1).contiguous(), memory)[0]
-        outputs = self.head(self.dropout(hidden))[:, :, None]
+        outputs = at_least_float32(self.head(self.dropout(hidden)))[:, :, None]
 
         # the path continues the speed of the landmarks that no side cuts
         whole = (tracked * (1 - cut.abs()).square()).transpose(1, 2)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import math
+import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from itertools import cycle
@@ -27,6 +28,7 @@ from registry.findings import Finding, OutOfDistributionWarning, warn
 from registry.framing import unwrap_dataset
 from registry.io.atomic import write_json
 from registry.runtime import shell
+from registry.runtime.modules import eval_mode
 
 NUM_FIT_IMAGES = 256  # training images that are measured
 QUANTILES = (0.0, 0.01, 0.5, 0.99, 1.0)
@@ -164,15 +166,11 @@ def measure_dataset(
 ) -> OodDetector | None:
     """Do what :func:`fit_ood_detector` does, with some items of a built dataset."""
     device = next(pipeline.parameters()).device
-    was_training = pipeline.training
     statistics: dict[str, list[Tensor]] = {}
-    pipeline.eval()
-    try:
+    with eval_mode(pipeline):
         for frames in _iter_images(dataset, indices, images, device):
             for name, values in image_statistics(pipeline, frames).items():
                 statistics.setdefault(name, []).append(values.cpu().double())
-    finally:
-        pipeline.train(was_training)
     levels = torch.tensor(QUANTILES, dtype=torch.float64)
     quantiles = {k: torch.cat(v).quantile(levels).tolist() for k, v in statistics.items()}
     if not all(math.isfinite(value) for row in quantiles.values() for value in row):
@@ -224,7 +222,7 @@ def predict_command(
     """
     detector = load_ood_detector(source)
     crop = " --crop" if detector is not None and detector.room else ""
-    return f"{program} predict {shell.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
+    return f"{program} predict {shell.quote(os.fspath(ref))} YOUR_VIDEO{crop} --out results/"
 
 
 def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str = "") -> None:

@@ -62,7 +62,8 @@ def parse_reference(ref: str | Path, revision: str | None = None) -> Reference:
     if isinstance(ref, os.PathLike):
         return _local_reference(os.fspath(ref), revision)
     if not isinstance(ref, str):
-        raise AmbiguousReferenceError(f"{ref!r} is not a reference. Write {REFERENCE_FORMS}.")
+        shown = "a loaded model" if hasattr(ref, "state_dict") else repr(ref)
+        raise AmbiguousReferenceError(f"{shown} is not a reference. Write {REFERENCE_FORMS}.")
     if ref.startswith("dir:"):
         return _local_reference(os.path.expanduser(ref.removeprefix("dir:")), revision)
     value, separator, inline_revision = ref.partition("@")

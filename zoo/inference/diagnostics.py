@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from types import SimpleNamespace
+from typing import Any
 
 import numpy as np
 
 from components.ops.confidence import MIN_SCORE
-from registry.contract import Landmarks, Outputs
+from components.rendering.portrait.face_finding import OTHER_FACES
+from registry.contract import Landmarks, Outputs, need
 from registry.data.out_of_distribution import warn_out_of_distribution
 from registry.findings import Finding
 from registry.runtime import shell
@@ -17,6 +19,7 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, Step
 from zoo.inference.chain.pose import ForwardPass
 from zoo.inference.people import noun_of
+from zoo.models.inference_methods import autocast_to_weights
 from zoo.models.suitability import warn_if_stretched
 from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording
@@ -59,6 +62,8 @@ class Diagnostics:
         ood_remarks: for each frame that was checked, why it is out of distribution, or "".
     """
 
+    _has_several_faces = False
+
     def __init__(self, chain: Chain, recording: Recording) -> None:
         self._chain, self._path = chain, recording.path
         self.name = str(self._path) + (f" (region {chain.region.name})" if chain.region else "")
@@ -82,6 +87,8 @@ class Diagnostics:
             # If the rows of a batch are not the frames, one crop stands for the step.
             are_frames = not detection.is_top_down and self._chain.flow_interval == 1
             self.ood_remarks += self._check(step.first_pass, rows if are_frames else [0])
+        if step.first_pass is not None and not self._has_several_faces:
+            self._has_several_faces = self._shows_several_faces(step.first_pass, rows)
 
     def report(self, scores: Array, hint: str) -> bool:
         """Write what was noticed to stderr, and return whether the recording needs labels.
@@ -108,6 +115,7 @@ class Diagnostics:
                 where=where,
             )
             write_line(finding)
+        self._mention_other_faces()
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
         if needs_labels:
@@ -150,6 +158,30 @@ class Diagnostics:
             warn_out_of_distribution(self.ood_remarks, self.name, hint)
         return needs_labels
 
+    def _shows_several_faces(self, batch: ForwardPass, rows: list[int]) -> bool:
+        """Return whether a model of faces has left one out; only these rows are searched again."""
+        model: Any = self._chain.pose.model
+        extra = batch.landmarks.extra
+        if OTHER_FACES not in extra:
+            return False
+        if extra[OTHER_FACES].any():
+            return True
+        is_found = (need(batch.landmarks, "score")[:, 0] > NOT_FOUND_SCORE).tolist()
+        search = model.make_face_search()
+        return any(
+            search.has_face_outside(image[None], extra["window"][row])
+            for row, image in enumerate(batch.images)
+            if row in rows and is_found[row]
+        )
+
+    def _mention_other_faces(self) -> None:
+        if self._has_several_faces:
+            message = (
+                "{name}: there seem to be several faces, and this model returns one per image. "
+                "For the others, crop the images to one face each."
+            )
+            write_line(Finding("several_faces", message, "info", name=self.name))
+
     def _compare_with_training(self, mean: float) -> None:
         """Warn of far lower scores than in training; the frames of crops are not checked singly."""
         detector = self._chain.pose.model.ood_detector
@@ -183,7 +215,8 @@ class Diagnostics:
         needs_render = "reconstruction_error" in pose.model.ood_detector.quantiles
         is_known = not needs_render or pose.num_peaks > 1 or self._min_mean_score > 0
         model = _replay(batch.landmarks, rows) if is_known else pose.model
-        return pose.model.ood_detector.remarks(model, batch.images[rows])
+        with autocast_to_weights(pose.model):
+            return pose.model.ood_detector.remarks(model, batch.images[rows])
 
 
 def _replay(landmarks: Landmarks, rows: list[int]) -> SimpleNamespace:

@@ -19,7 +19,7 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.diagnostics import Diagnostics
-from zoo.inference.people import find_turn, noun_of
+from zoo.inference.people import PERSON, find_turn, noun_of
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.recording import Recording
 
@@ -52,6 +52,8 @@ class Search:
         noun = noun_of(self.chain.pose.model)
         if not len(estimates.scores):
             message = "{name}: no {noun} was found. If it shows one, it needs labels."
+            if noun is PERSON:
+                message += " The bundled models often miss people whose waist is not in the frame."
             write_line(Finding("nothing_found", message, "info", name=name, noun=noun.one))
         is_whole = is_video and not recording.is_prepared and self.chain.region is None
         if is_whole and (turn := find_turn(self.chain, estimates, recording.sample)):

@@ -24,6 +24,7 @@ from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.io.atomic import atomic_write
 from registry.pickles import opens_old_pickles
+from registry.runtime.modules import unwrap_model
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 from zoo._compat.torchscript import read_torchscript, write_torchscript
@@ -126,6 +127,7 @@ def export(
             another size, or an optional dependency is missing.
         IntegrityError: the file does not compute what the model does.
     """
+    model = unwrap_model(model)
     out = Path(out)
     write, read = _get_backend(format, out)
     method = PART_METHODS.get(part)

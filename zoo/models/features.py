@@ -11,13 +11,15 @@ from torch import Tensor, nn
 from registry._compat.configs import AliasedDict
 from registry.contract import as_encoding, need
 from registry.errors import did_you_mean
+from registry.runtime.modules import eval_mode, unwrap_model
 from zoo.models.export import ExportError
+from zoo.models.inference_methods import autocast_to_weights
 
 
 def features(
     model: nn.Module, images: Tensor, names: Sequence[str] | None = None
 ) -> dict[str, Tensor]:
-    """Return the intermediate maps of a model's keypoint encoder.
+    """Return the intermediate maps of a model's keypoint encoder, in evaluation mode.
 
     Args:
         model: a :class:`zoo.Model` or a plain pipeline.
@@ -33,6 +35,7 @@ def features(
     Raises:
         ExportError: the model has no encoder, or the encoder has no module of that name.
     """
+    model = unwrap_model(model)
     encoder = getattr(getattr(model, "image_pipeline", model), "encoder", None)
     if encoder is None:
         raise ExportError(f"{type(model).__name__} has no encoder, and so no features.")
@@ -63,7 +66,8 @@ def features(
         for name in dict.fromkeys(selected)
     ]
     try:
-        encoding = encoder(images)
+        with eval_mode(encoder), autocast_to_weights(encoder):
+            encoding = encoder(images)
     finally:
         for handle in hooks:
             handle.remove()

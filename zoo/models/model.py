@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
 
 import numpy as np
 import torch
+from PIL.Image import Image
 from torch import Tensor, nn
 
+from components.base_pipeline import predict_with_grad
 from registry._compat.signatures import accepts_old_names
-from registry.contract import Outputs
+from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import (
     MAX_UNUSUAL_FRACTION,
@@ -28,6 +30,7 @@ from registry.pickles import fills_old_pickles
 from registry.protocols import TopDownModel, with_defaults
 from zoo._compat.top_down import undeclared_members
 from zoo.catalog.entry import Entry
+from zoo.models.inference_methods import autocast_to_weights, run_inference, wrap_inference_methods
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages
 from zoo.package.reader import Package
 
@@ -35,6 +38,7 @@ if TYPE_CHECKING:
     from zoo.hub.upload import PushResult
 
 MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
+IMAGE_TYPES = (Tensor, PreprocessedImages, np.ndarray, Image, str, Path, list)
 
 
 class _PipelineOverrides:
@@ -86,6 +90,8 @@ class Model(nn.Module):
     task: ClassVar[str]
     frames: int
     _records_overrides: bool = False  # whether ``overrides`` is ours, and not the pipeline's
+    _takes_only_batches: ClassVar[bool] = False
+    _is_in_training_step: bool = False
     _weights_file: Path | None = None  # that it was loaded from; None if it was only built
 
     if TYPE_CHECKING:  # the other methods and the submodules depend on the pipeline
@@ -111,12 +117,49 @@ class Model(nn.Module):
         if not hasattr(model, "overrides"):
             model.overrides = None
             model._records_overrides = True
+        if "push_to_hub" in model._modules:  # nn.Module would find the method first
+            vars(model)["push_to_hub"] = model._modules["push_to_hub"]
         model.entry = entry
         model.keypoints = keypoints
         model.preprocess = preprocess
         model.package = package
         model.ood_detector = ood_detector
         return model
+
+    def forward(self, batch: Tensor | Batch | None = None, *args: Any, **kwargs: Any) -> Any:
+        """Return the points of images, with gradients; or the training outputs of a ``Batch``.
+
+        Like any module, it computes in the mode that it is in. In evaluation mode, the points are
+        those of :meth:`predict`. Images of another size are stretched to the model's.
+
+        Shapes:
+            (B, 3, H, W) RGB in [0, 1] -> (B, K, 2), (x, y) in [-1, 1]; or Batch -> Outputs
+
+        Raises:
+            TypeError: the model finds no landmarks in images, or these are files or arrays.
+            ValueError: the images have another shape, or are integers.
+            RuntimeError: the images need a gradient, and the model's points have none.
+        """
+        with autocast_to_weights(self):
+            if batch is None:  # a user's forward may give its argument another name
+                return self._call_pipeline_forward(*args, **kwargs)
+            if not isinstance(batch, IMAGE_TYPES):
+                return self._call_pipeline_forward(batch, *args, **kwargs)
+            if not self._takes_only_batches:
+                try:  # a user's forward may have its own use for images
+                    return self._call_pipeline_forward(batch, *args, **kwargs)
+                except (AttributeError, TypeError):
+                    pass
+            return _find_points(self, batch, *args, **kwargs)
+
+    def _call_pipeline_forward(self, *args: Any, **kwargs: Any) -> Any:
+        if not self.training or self._is_in_training_step:
+            return super().forward(*args, **kwargs)
+        self._is_in_training_step = True
+        try:
+            return super().forward(*args, **kwargs)
+        finally:
+            self._is_in_training_step = False
 
     def predict(self, images: Images | PreprocessedImages | Tensor, **options: Any) -> Outputs:
         """Run the network on images as they are; :func:`zoo.predict` gives points in pixels.
@@ -126,6 +169,7 @@ class Model(nn.Module):
         therefore be a square crop around one animal, and there is a warning if the images are not
         square or score too low. For other models without calibrated scores, the warning says if
         up to 16 of the images are out of distribution. A tensor of the model's size is not checked.
+        It computes in evaluation mode and without gradients, and leaves the model as it was.
 
         Args:
             images: one image or a list of images of any size (paths, PIL images, (H, W, 3) uint8
@@ -149,8 +193,10 @@ class Model(nn.Module):
             is_calibrated = bool(self.min_mean_score)
             if self.ood_detector is not None and not (is_calibrated or isinstance(images, Tensor)):
                 sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
-                warn_out_of_distribution(self.ood_detector.remarks(self, sample))
-        outputs: Outputs = super().predict(batch, **options)  # type: ignore[misc]  # the pipeline's
+                warn_out_of_distribution(
+                    run_inference(self, self.ood_detector.remarks, self, sample)
+                )
+        outputs: Outputs = run_inference(self, super().predict, batch, **options)  # type: ignore[misc]
         if self.takes_crops and (self.min_mean_score or self.instance_detector is not None):
             _warn_unless_crops(self, images, outputs)
         return outputs
@@ -210,6 +256,37 @@ def to_model_input(model: Model, images: Images | PreprocessedImages | Tensor) -
     return model.preprocess.to_batch(images).to(parameter.device, parameter.dtype)
 
 
+def _find_points(model: Model, images: Any) -> Tensor:
+    """Return the points (B, K, 2) of images; see :meth:`Model.forward`."""
+    name = model.entry.name
+    if not model.keypoints["count"] or not hasattr(model.pipeline_class, "predict"):
+        raise TypeError(f"'{name}' finds no landmarks in images. Call it with a Batch.")
+    if isinstance(images, PreprocessedImages):
+        images = images.images
+    if not isinstance(images, Tensor):
+        raise TypeError(
+            f"a model is called with a tensor (B, 3, H, W), not with {type(images).__name__}. "
+            "Convert it with model.preprocess, or use zoo.predict(model, images)."
+        )
+    if model.preprocess is not None:
+        images = model.preprocess.to_batch(images, check_range=False)
+    parameter = next(model.parameters(), images)  # the replicas of DataParallel list none
+    outputs = predict_with_grad(model, images.to(parameter.dtype))
+    xy: Tensor = need(outputs, "landmarks").xy
+    if torch.is_grad_enabled() and images.requires_grad and not xy.requires_grad:
+        raise RuntimeError(
+            f"the points of '{name}' have no gradient, since its predict detaches them or picks "
+            "them by a search. Detach the images, or try model.find_landmarks(images)."
+        )
+    return xy
+
+
+def _takes_only_batches(pipeline_class: Any) -> bool:
+    """Return whether the annotations of a pipeline's ``forward`` say that it takes a Batch."""
+    annotations = getattr(pipeline_class.forward, "__annotations__", {})
+    return next(iter(annotations.values()), None) in (Batch, "Batch")
+
+
 def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:
     """Warn if more than a few images are stretched, or score less than crops of an animal do."""
     if model.preprocess is None or torch.compiler.is_compiling():
@@ -247,6 +324,8 @@ def _model_class(pipeline_class: type) -> type[Model]:
         "pipeline_class": pipeline_class,
         "__module__": pipeline_class.__module__,
         "__doc__": pipeline_class.__doc__,
+        "_takes_only_batches": _takes_only_batches(pipeline_class),
+        **wrap_inference_methods(pipeline_class),
         **undeclared_members(pipeline_class),
     }
     if not hasattr(pipeline_class, "predict"):

@@ -194,8 +194,12 @@ class Preprocess:
         is_too_small = left + width > size[0] or top + height > size[1]
         return is_too_small and width * size[1] == height * size[0]
 
-    def to_batch(self, images: Images | PreprocessedImages | Tensor) -> Tensor:
+    def to_batch(
+        self, images: Images | PreprocessedImages | Tensor, *, check_range: bool = True
+    ) -> Tensor:
         """Convert anything that :meth:`zoo.Model.predict` accepts to a batch of this size.
+
+        Without ``check_range``, a tensor's values are not read, which would wait for its device.
 
         Shapes:
             N images, or (N, 3 or 1, H, W) in [0, 1] -> (N, 3, h, w)
@@ -211,7 +215,7 @@ class Preprocess:
         if images.ndim == 4 and images.shape[1] == 1:
             images = images.repeat(1, 3, 1, 1)
         if not torch.compiler.is_compiling():  # while compiling, its values are unknown
-            _check_batch(images, size, any_size=True)
+            _check_batch(images, size, any_size=True, check_range=check_range)
         if tuple(images.shape[2:]) == size:
             return images
         if not torch.compiler.is_compiling():
@@ -241,7 +245,9 @@ class Preprocess:
             write_line(finding)
 
 
-def _check_batch(images: Tensor, size: tuple[int, int], any_size: bool = False) -> None:
+def _check_batch(
+    images: Tensor, size: tuple[int, int], any_size: bool = False, check_range: bool = True
+) -> None:
     """Check that a batch has the model's size, or any, and values in [0, 1] within a tolerance."""
     expected = f"(B, 3, {size[0]}, {size[1]}) floats in [0, 1]"
     actual = f"{tuple(images.shape)} {str(images.dtype).removeprefix('torch.')}"
@@ -257,6 +263,8 @@ def _check_batch(images: Tensor, size: tuple[int, int], any_size: bool = False) 
         advice = "Use model.preprocess for images of any size."
     elif not images.numel():
         advice = "The batch is empty."
+    elif not check_range:
+        return
     else:
         # not aminmax, which copies a channels-last batch and takes ten times as long
         low, high = images.detach().amin().item(), images.detach().amax().item()

@@ -14,6 +14,7 @@ from torch import Tensor
 from registry.composition.published import infer_as_published
 from registry.contract import Batch
 from registry.image_size import ImageSize, as_pair
+from registry.runtime.modules import eval_mode
 from zoo.package.safetensors_io import Buffer, read_header, read_tensors
 
 TOLERANCE = 1e-3  # other CPUs and thread counts round differently
@@ -155,13 +156,9 @@ def read_golden(data: Buffer) -> tuple[dict[str, Tensor], float]:
 
 def probe_landmarks(model: Any, image_size: ImageSize | None) -> Any:
     """Return the landmarks of a grey image, or of fixed poses if the model takes poses."""
-    device, was_training = next(model.parameters()).device, model.training
-    model.eval()
-    try:
-        with torch.no_grad():
-            if not hasattr(model, "predict"):
-                return model(Batch(poses=_make_poses(model).to(device))).prior_landmarks
-            size = as_pair(image_size or 64)
-            return model.predict(torch.full((1, 3, *size), 0.5, device=device)).landmarks
-    finally:
-        model.train(was_training)
+    device = next(model.parameters()).device
+    with eval_mode(model), torch.no_grad():
+        if not hasattr(model, "predict"):
+            return model(Batch(poses=_make_poses(model).to(device))).prior_landmarks
+        size = as_pair(image_size or 64)
+        return model.predict(torch.full((1, 3, *size), 0.5, device=device)).landmarks

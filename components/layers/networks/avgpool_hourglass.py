@@ -91,6 +91,8 @@ class Residual(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Return the block's output."""
+        if self.conv1.weight.element_size() < x.element_size():  # autocast leaves out batch norm
+            x = x.to(self.conv1.weight.dtype)
         out = self.conv1(F.relu_(self.norm1(x)))
         return x + self.conv2(F.relu_(self.norm2(out)))
 

@@ -30,6 +30,9 @@ TURN_PER_ASYMMETRY = 2.0
 FACE_REGION = ((0.0, -0.1), 0.55, 0.75, 0.25)
 MOUTH_REGION = ((0.0, 0.3), 0.35, 0.25, 0.6)
 RIGHT_HALF_EYE_REGION = ((0.33, -0.46), 0.17, 0.09, 0.6)
+MAX_AREA_IN_GROUP = 0.25  # of an image; a larger face window makes it a portrait of one
+COVER_GREY = 0.5
+OTHER_FACES = "has_other_faces"  # (B,) in the extra of landmarks
 NO_FACE = (
     "no face was found in {}. It must show one that is upright, looks roughly ahead, and is at "
     "least a tenth as high as the longer side. Crop it closer if it does."
@@ -113,6 +116,23 @@ class FaceSearch:
         if (face := next(self(image), None)) is None:
             raise ValueError(NO_FACE.format(name))
         return face
+
+    @torch.no_grad()
+    def has_face_outside(self, image: Tensor, window: Tensor) -> bool:
+        """Return whether an image (1, 3, H, W) shows a face once a face window (2, 3) is covered.
+
+        This takes a whole search, but also finds a face that does not resemble the first.
+        """
+        rows, columns = windows.bounding_box(window, image)
+        if image[..., rows, columns].numel() > MAX_AREA_IN_GROUP * image.numel():
+            return False
+        covered = image.clone()
+        covered[..., rows, columns] = COVER_GREY
+        # Hair and shoulders may make the covered face pass again.
+        centres = (
+            windows.compose(windows.invert(window), face.window)[:, 2] for face in self(covered)
+        )
+        return any(centre.abs().max() > 1 for centre in centres)
 
     def _complete(self, image: Tensor, found: Landmarks) -> Face:
         xy = found.xy[0]

@@ -234,3 +234,13 @@ def test_faces_that_look_in_different_directions_get_a_warning():
     with pytest.warns(UserWarning, match="different directions"):
         pipeline.make_face_driver(image, turned, image, ahead)
     pipeline.make_face_driver(image, turned, image, turned)
+
+
+@pytest.mark.exhaustive
+def test_predict_says_if_a_picture_shows_further_faces(model, capsys):
+    pair = paste(paste(texture(0, 400, 400), 0, 100, SIDE), 200, 100, SIDE, **LOOKS)
+    for picture, is_group in ((pair, True), (portrait(), False)):
+        zoo.predict(model, picture)
+        assert ("several faces" in capsys.readouterr().err) == is_group
+    search, image = model.make_face_search(), tensor([pair])
+    assert search.has_face_outside(image, search.first(image, "the pair").window)

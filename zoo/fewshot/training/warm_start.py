@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -113,7 +114,7 @@ def match_keypoints(names: Sequence[str], old_names: Sequence[str]) -> dict[int,
 
 def learned_frames(ref: str | Path) -> set[str]:
     """Return the names of the frames whose labels a model has learned, if it is from a ``fit``."""
-    path = Path(str(ref).removeprefix("dir:")).absolute()
+    path = Path(os.fspath(ref).removeprefix("dir:")).absolute()
     for folder in (path, *path.parents[:2]):
         for name in (LEARNED_FILE, LABELS_FILE):
             if (file := folder / TRIALS_DIR / name).is_file():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +22,7 @@ def describe_as_part(
         package: its package; None if it is a run.
         part: the argument of the outer pipeline that takes it.
     """
-    run_cfg = {} if package else open_run(str(ref).removeprefix("dir:")).config
+    run_cfg = {} if package else open_run(os.fspath(ref).removeprefix("dir:")).config
     architecture = package.config["architecture"] if package else get_architecture(run_cfg)
     outer = {
         "plugins": run_cfg.get("plugins", []),

@@ -1,0 +1,72 @@
+"""Let the methods of a loaded model predict and draw, whatever its mode and dtype."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial, wraps
+from typing import Any
+
+import torch
+from torch import nn
+
+from registry.runtime.modules import eval_mode
+
+INFERENCE_METHODS = (
+    *("infer", "reconstruct", "compose", "edit", "animate", "transfer"),
+    *("animator", "driver", "renderer", "read", "render", "forecast", "iter_forecast"),
+)
+HALF_DTYPES = (torch.float16, torch.bfloat16)
+
+
+def autocast_to_weights(model: nn.Module) -> AbstractContextManager[Any]:
+    """Return autocast if a model's weights are in half precision, and else an empty context.
+
+    Coordinates and what is drawn from them stay in float32, so the next layer needs a cast.
+    """
+    parameter = next(model.parameters(), None)
+    if parameter is None or parameter.dtype not in HALF_DTYPES:
+        return nullcontext()
+    return torch.autocast(parameter.device.type, parameter.dtype)
+
+
+def run_inference(model: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Call a function with a model in evaluation mode, unless its training step is the caller."""
+    with autocast_to_weights(model):
+        if model._is_in_training_step or not any(part.training for part in model.modules()):
+            return function(*args, **kwargs)
+        with eval_mode(model):
+            return function(*args, **kwargs)
+
+
+def wrap_inference_methods(pipeline_class: type) -> dict[str, Any]:
+    """Return a class's `INFERENCE_METHODS`, which then go through :func:`run_inference`.
+
+    A user's own methods are left out, since they may serve the training under such a name.
+    """
+    methods = {
+        name: inspect.getattr_static(pipeline_class, name, None) for name in INFERENCE_METHODS
+    }
+    return {
+        name: _wrap(pipeline_class, name)
+        for name, method in methods.items()
+        if inspect.isfunction(method) and method.__module__.startswith("components.")
+    }
+
+
+def _wrap(pipeline_class: type, name: str) -> Callable[..., Any]:
+    @wraps(getattr(pipeline_class, name))
+    def method(self: nn.Module, *args: Any, **kwargs: Any) -> Any:
+        result = run_inference(self, getattr(pipeline_class, name), self, *args, **kwargs)
+        # Some methods leave their work to a function or a generator that they return.
+        if inspect.isfunction(result):
+            return partial(run_inference, self, result)
+        return _iterate(self, result) if inspect.isgenerator(result) else result
+
+    return method
+
+
+def _iterate(model: nn.Module, frames: Iterator[Any]) -> Iterator[Any]:
+    while (frame := run_inference(model, next, frames, None)) is not None:
+        yield frame
