@@ -42,7 +42,7 @@ class Reference(NamedTuple):
     revision: str | None  # None for an entry's pinned one, or the main branch
 
 
-def parse_reference(ref: str | Path, revision: str | None = None) -> Reference:
+def parse_reference(ref: str | os.PathLike[str], revision: str | None = None) -> Reference:
     """Parse a reference without using the network.
 
     A bare name is that of a zoo entry if it exists, otherwise a path.

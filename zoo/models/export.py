@@ -29,6 +29,7 @@ from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 from zoo._compat.torchscript import read_torchscript, write_torchscript
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
+from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.package.writer import staging_folder
 
@@ -95,7 +96,7 @@ class Renderer(nn.Module):
 
 
 def export(
-    model: nn.Module,
+    model: nn.Module | str | os.PathLike[str],
     out: str | Path,
     format: Format,
     *,
@@ -113,7 +114,7 @@ def export(
     animals and its tracker. If it therefore takes crops, a line on stderr says so.
 
     Args:
-        model: a :class:`zoo.Model` or a plain pipeline; it is not changed.
+        model: a :class:`zoo.Model` or a plain pipeline, which is not changed; or a reference.
         out: the file, ``.onnx``, ``.pt2`` or ``.pt``; replaced only if the new file passes.
         format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for current onnxscript),
             ``torch_export``, or ``torchscript`` (torch before 2.16).
@@ -128,6 +129,8 @@ def export(
         IntegrityError: the file does not compute what the model does.
     """
     model = unwrap_model(model)
+    if isinstance(model, (str, os.PathLike)):
+        model = load(model)
     out = Path(out)
     write, read = _get_backend(format, out)
     method = PART_METHODS.get(part)

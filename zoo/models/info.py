@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -35,7 +36,7 @@ class ModelInfo:
     backbones: dict[str, int] = dataclasses.field(default_factory=dict)
 
 
-def info(ref: str | Path, **access: Any) -> ModelInfo:
+def info(ref: str | os.PathLike[str], **access: Any) -> ModelInfo:
     """Describe an entry; reads only its small files, never the weights.
 
     Args:

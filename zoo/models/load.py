@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import copy
 import math
+import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, overload
 
 import torch
@@ -44,7 +44,7 @@ MAX_PRUNED_ELEMENTS = 1 << 27
 
 @overload
 def load(
-    ref: str | Path,
+    ref: str | os.PathLike[str],
     *,
     pretrained: bool = ...,
     device: str = ...,
@@ -59,7 +59,7 @@ def load(
 
 @overload
 def load(
-    ref: str | Path,
+    ref: str | os.PathLike[str],
     *,
     pretrained: bool = ...,
     device: str = ...,
@@ -73,7 +73,7 @@ def load(
 
 
 def load(
-    ref: str | Path,
+    ref: str | os.PathLike[str],
     *,
     pretrained: bool = True,
     device: str = "cpu",
@@ -144,7 +144,9 @@ def load(
     return nn.ModuleDict({name: children[name] for name in components})
 
 
-def build(ref: str | Path, *, overrides: Mapping[str, Any] | None = None, **access: Any) -> Model:
+def build(
+    ref: str | os.PathLike[str], *, overrides: Mapping[str, Any] | None = None, **access: Any
+) -> Model:
     """Return the untrained model of an entry, in evaluation mode; names need no download.
 
     Args:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -30,7 +31,7 @@ class LocatedPackage:
 
 
 def resolve_reference(
-    ref: str | Path, revision: str | None = None, namespace: str | None = None
+    ref: str | os.PathLike[str], revision: str | None = None, namespace: str | None = None
 ) -> tuple[Reference, Entry | None]:
     """Return what a reference names, and its index row; None for paths and repositories."""
     reference = parse_reference(ref, revision)
@@ -47,7 +48,7 @@ def resolve_reference(
     return reference, entry
 
 
-def resolve_weights(ref: str | Path, access: Access) -> tuple[Reference, Entry | None]:
+def resolve_weights(ref: str | os.PathLike[str], access: Access) -> tuple[Reference, Entry | None]:
     """Like :func:`resolve_reference`, but also find a source for an entry without weights.
 
     Such an entry gets the installed weights if there are any, else a repository in the namespace.
@@ -63,7 +64,7 @@ def resolve_weights(ref: str | Path, access: Access) -> tuple[Reference, Entry |
 
 
 def locate(
-    ref: str | Path, access: Access | None = None, *, weights: bool = True
+    ref: str | os.PathLike[str], access: Access | None = None, *, weights: bool = True
 ) -> LocatedPackage:
     """Find the package that a reference names, fetch it if needed, and check it.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -37,7 +38,7 @@ class PullResult:
 
 
 def pull(
-    ref: str | Path,
+    ref: str | os.PathLike[str],
     *,
     dest: str | Path | None = None,
     dry_run: bool = False,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any
 
 from registry.pickles import opens_old_pickles
@@ -29,7 +29,7 @@ class VerifyResult:
 
 
 def verify(
-    ref: str | Path, *, against: str = "manifest", deep: bool = False, **access: Any
+    ref: str | os.PathLike[str], *, against: str = "manifest", deep: bool = False, **access: Any
 ) -> VerifyResult:
     """Check every byte of an entry, and with ``deep`` that its outputs have not changed.
 

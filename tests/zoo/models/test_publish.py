@@ -116,6 +116,13 @@ def test_a_saved_model_keeps_what_is_still_true_of_it(tmp_path):
     assert read(tmp_path / "tuned")[0]["base"] == "same"
 
 
+def test_a_model_in_half_precision_is_saved_as_it_is(tmp_path):
+    model = zoo.load("fomm-puppets", dtype=torch.bfloat16)
+    folder = zoo.save(model, tmp_path / "package", name="mine", license="mit")
+    loaded = zoo.load(Result(folder)).state_dict()
+    torch.testing.assert_close(loaded, model.float().state_dict(), atol=0, rtol=0)
+
+
 def test_a_model_outlives_its_run(finished, tmp_path, capsys):
     model = zoo.load(shutil.copytree(finished, tmp_path / "run"))
     shutil.rmtree(tmp_path / "run")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from zoo.hub import cache, upload
 from zoo.hub.lookup import complete_repo_id
+from zoo.hub.upload import PushResult
 from zoo.models import installed
 from zoo.models.info import ModelInfo, info
 from zoo.package.reader import is_run, open_package
@@ -35,7 +36,7 @@ def push(
     token: str | None = None,
     announce: Callable[[str], None] | None = None,
     **save_options: Any,
-) -> upload.PushResult:
+) -> PushResult:
     """Publish a model, a run or a package on the Hub, as one commit.
 
     What others publish in the meantime is not overwritten.
@@ -137,7 +138,7 @@ class PublishedRun:
     folder: Path  # of the package
     details: ModelInfo
     entry_name: str | None  # under which it is installed
-    pushed: upload.PushResult | None
+    pushed: PushResult | None
 
 
 def publish_run(

@@ -7,7 +7,7 @@ import hashlib
 import json
 import tempfile
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, cast
 
@@ -126,7 +126,7 @@ def save(
     golden, landmarks, flops = compute_golden(
         rebuilt, preprocess, Preprocess.from_record(preprocess)
     )
-    _check_rebuilt(model, state, golden, name)
+    _check_rebuilt(model, rebuilt, state, golden, name)
     history = inherit_history(model, state, name, repo_id)
     preprocess = without_local_finder(preprocess)
     parts = [{**architecture["args"], "type": architecture["type"]}, preprocess.get("finder")]
@@ -235,11 +235,21 @@ def _read_card(folder: Path) -> str:
 
 
 def _check_rebuilt(
-    model: nn.Module, state: Mapping[str, Tensor], golden: Mapping[str, Tensor], name: str
+    model: nn.Module,
+    rebuilt: nn.Module,
+    state: Mapping[str, Tensor],
+    golden: Mapping[str, Tensor],
+    name: str,
 ) -> None:
     """Check that the model computes the golden outputs of the one that its config builds."""
     original = copy.deepcopy(model).cpu().float().eval()
     original.load_state_dict(state, strict=False)  # rounded, as they are stored
+    if isinstance(original, Model) and original.preprocess is not None:
+        original.preprocess = replace(original.preprocess, device="cpu", dtype=torch.float32)
+    exact = dict(rebuilt.named_buffers())
+    for key, buffer in model.named_buffers():  # half precision has rounded the constants too
+        if key in exact and buffer.equal(exact[key].to(buffer)):
+            original.get_buffer(key).data = exact[key]
     problem = (
         f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
         "that it was built with)"
