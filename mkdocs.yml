@@ -51,6 +51,7 @@ nav:
       - Discover and animate: tutorials/discover-and-animate.md
       - Build a method: tutorials/build-a-method.md
   - Guides:
+      - From Python: guides/python.md
       - People and rodents without labels: guides/people-and-rodents.md
       - Keypoints from a few labels: guides/keypoints-from-labels.md
       - Landmarks without labels: guides/own-video.md

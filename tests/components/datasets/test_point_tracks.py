@@ -177,3 +177,16 @@ def test_crops_with_far_lower_scores_than_in_training_get_a_warning(clip, tmp_pa
         model.ood_detector = replace(model.ood_detector, quantiles=quantiles)
         zoo.predict(model, root)
         assert ("the points are doubtful" in capsys.readouterr().err) == is_warned
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+@pytest.mark.parametrize("is_cropped", [True, False])
+def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(clip, tmp_path, is_cropped):
+    search = {"finder": "motion"} if is_cropped else {"options": {"autocrop": False}}
+    data = zoo.prepare(clip, tmp_path / "set", size=64, **search)
+    run = zoo.train(config(data), work_dir=tmp_path / "run")
+    package = zoo.save(zoo.load(run), tmp_path / "package", name="pose", license="mit")
+    model = zoo.load(package)
+    assert model.preprocess.crop_at_inference == is_cropped
+    np.testing.assert_allclose(zoo.predict(model, clip).xy, zoo.predict(run, data).xy, atol=0.5)
