@@ -102,6 +102,9 @@ class FitResult(ReleasedFitFields):
     tests_from_scratch: bool = False
     next_frame: str | None = None
 
+    def __fspath__(self) -> str:
+        return str(self.folder)
+
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""
         return load(self.folder, device=device)
