@@ -20,6 +20,7 @@ from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
 from registry.runtime.progress import log_to, write_line
+from registry.typecheck import to_plain
 from zoo._compat import released_fit
 from zoo.fewshot import settings
 from zoo.fewshot.detection.decision import learn_detector, other_labels_error
@@ -134,7 +135,7 @@ def fit(
             or ``init`` has another network.
     """
     start, out = time.monotonic(), Path(out)
-    given = options if isinstance(options, Mapping) else parse_options(options)
+    given = to_plain(options) if isinstance(options, Mapping) else parse_options(options)
     with use_device(device):
         if released_fit.has_begun(out):
             is_newer = any(each is not None for each in (init, config, minutes, plan))

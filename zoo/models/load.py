@@ -22,6 +22,7 @@ from registry.io.run_record import read_framing
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
+from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
 from zoo.errors import IntegrityError, UnknownEntryError
@@ -114,6 +115,7 @@ def load(
             used.
     """
     options = Access(**access)
+    overrides = to_plain(overrides)
     reference = parse_reference(ref, options.revision)
     if torch.device(device).type == "cuda":
         select_device(str(device))  # raises if that GPU cannot be used
@@ -156,6 +158,7 @@ def build(
         ZooError: the entry does not exist, or one of its components is not installed.
     """
     options = Access(**access)
+    overrides = to_plain(overrides)
     reference, entry = resolve_reference(ref, options.revision, options.namespace)
     if reference.kind == "run":
         run = open_run(reference.value)

@@ -189,4 +189,5 @@ def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(clip, tmp
     package = zoo.save(zoo.load(run), tmp_path / "package", name="pose", license="mit")
     model = zoo.load(package)
     assert model.preprocess.crop_at_inference == is_cropped
-    np.testing.assert_allclose(zoo.predict(model, clip).xy, zoo.predict(run, data).xy, atol=0.5)
+    expected = zoo.predict(run, clip, crop=is_cropped)
+    np.testing.assert_array_equal(zoo.predict(model, clip).xy, expected.xy)

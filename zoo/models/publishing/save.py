@@ -20,6 +20,7 @@ from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
 from registry.runtime.memory_format import to_channels_last
 from registry.runtime.modules import unwrap_model
+from registry.typecheck import to_plain
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models.architecture import build_architecture, get_architecture
@@ -147,14 +148,14 @@ def save(
         "training": {
             **_describe_backbones(model, cfg),
             **history.training,
-            **(training or {}),
+            **to_plain(training or {}),
             "library": schema.LIBRARY_VERSION,
         },
     }
     ood_detector = ood_detector or getattr(model, "ood_detector", None)
     if ood_detector is not None:
         config["usual"] = asdict(ood_detector)
-    evaluation = evaluation or history.evaluation
+    evaluation = to_plain(list(evaluation)) or history.evaluation
     images = history.images if images is None else images
     notes = notes or model_card.get_user_notes(_read_card(dest)) or history.notes
     files = _document_files(config, evaluation, images, dest, license, notes, repo_id)
