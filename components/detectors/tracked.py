@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import groupby
 from typing import Any
 
@@ -15,7 +15,7 @@ from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, 
 from components.data.subjects.find import POINTING_HINT, find_selected, select_tracks
 from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import Keyframe, read_keyframes
+from components.data.subjects.keyframes import MAX_DENSE_KEYFRAMES, Keyframe, read_keyframes
 from components.data.subjects.shot_search import ShotSearch
 from components.data.subjects.survey import NUM_FRAMES, UNKNOWN, Survey
 from components.data.subjects.tracks import (
@@ -66,7 +66,8 @@ class Tracked:
         classes: those of the detector that can be subjects.
         interval: seconds between keyframes.
         max_interval: the same in a recording that would have more than 200.
-        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU and 448 on a CPU.
+        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU. On a CPU it is 448, or
+            384 in a recording so long that it gets ``max_interval``.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects
@@ -98,6 +99,7 @@ class Tracked:
         self._label_free: Any = Auto()
         self.candidates = self._label_free.candidates
         self._has_cues = True
+        self._segmenters: dict[bool, Any] = {}
 
     def find(self, footage: Footage) -> Subjects:
         """Return the selected subjects, with a track for each shot and each time in view.
@@ -119,7 +121,7 @@ class Tracked:
                     "downloaded. Connect once, or leave out --subject."
                 ) from error
             return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
-        survey = Survey(self._detector, self._suggest, self._measure_stability)
+        survey = Survey(self._detector, self._suggest, partial(self._measure_stability, footage))
         is_settled = static and not static.doubt and (length < LARGE_LENGTH or not static.tracks)
         if is_settled:  # all keyframes of an hour in a laboratory would take gigabytes
             sample = read_keyframes(footage, self.interval, self.max_interval, NUM_FRAMES)
@@ -127,7 +129,7 @@ class Tracked:
                 return self._find_without_labels(footage, static)
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
-            search = ShotSearch(footage, survey, self._segmenter, progress.update)
+            search = ShotSearch(footage, survey, self._get_segmenter(footage), progress.update)
             for _, shot in groupby(keyframes, lambda keyframe: keyframe.shot):
                 search.search(list(shot))
         if search.candidates or static is None:
@@ -140,8 +142,8 @@ class Tracked:
             return find_selected(self._label_free, footage)
         return select_tracks(self._label_free.improve(static, footage), footage)
 
-    def _measure_stability(self, keyframe: Keyframe, box: Box) -> float:
-        return measure_stability(self._segmenter, keyframe, box)
+    def _measure_stability(self, footage: Footage, keyframe: Keyframe, box: Box) -> float:
+        return measure_stability(self._get_segmenter(footage), keyframe, box)
 
     def _suggest(self, keyframes: Sequence[Keyframe], prompt: Any) -> Any:
         """Return the rough masks of the label-free cues; none if DINOv2 cannot be downloaded."""
@@ -177,11 +179,14 @@ class Tracked:
 
         return ObjectDetector(self.detector, self.classes)
 
-    @cached_property
-    def _segmenter(self) -> Any:
+    def _get_segmenter(self, footage: Footage) -> Any:
         from components.layers.pretrained.video_segmenter import VideoSegmenter
 
-        return VideoSegmenter(self.segmenter, self.input_size)
+        is_long = footage.num_frames >= MAX_DENSE_KEYFRAMES * self.max_interval * footage.fps
+        fast = is_long and not footage.camera.takes_photographs
+        if fast not in self._segmenters:
+            self._segmenters[fast] = VideoSegmenter(self.segmenter, self.input_size, fast)
+        return self._segmenters[fast]
 
 
 def _needs_no_network(static: Subjects, footage: Footage) -> bool:

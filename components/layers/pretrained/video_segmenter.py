@@ -22,6 +22,10 @@ from components.layers.pretrained.transformers_files import (
 from registry.type_aliases import Array
 
 CPU_SIZE = 448  # pixels; the windows of its attention divide this without padding
+FAST_CPU_SIZE = 384  # takes a third less time, for one point of IoU
+# Tokens along a window of attention in each stage. The trained ones would pad this size to 448.
+TRAINED_WINDOWS = [8, 4, 14, 7]
+FAST_WINDOWS = [8, 4, 12, 6]
 CPU_MEMORIES = 3  # of 7: the prompted image, and the last two
 POINT_LABEL = 1
 CORNER_LABELS = (2, 3)
@@ -34,18 +38,23 @@ class VideoSegmenter:
     Args:
         source: ``hf:OWNER/REPO[@REVISION]``, or a folder of ``save_pretrained``.
         image_size: side S of its input; by default 1024 on a GPU, and 448 on a CPU.
+        fast: make that 384 on a CPU.
 
     Raises:
         ConfigError: the files are unavailable, or hold no SAM 2.
     """
 
-    def __init__(self, source: str, image_size: int | None = None) -> None:
-        self.image_size = image_size or choose_size(CPU_SIZE)
+    def __init__(self, source: str, image_size: int | None = None, fast: bool = False) -> None:
+        self.image_size = image_size or choose_size(FAST_CPU_SIZE if fast else CPU_SIZE)
         folder = fetch_model(source, KIND)
         with loading(source, KIND):
             from transformers import Sam2VideoConfig, Sam2VideoModel
 
             config = Sam2VideoConfig.from_json_file(folder / CONFIG_FILE)
+            backbone = config.vision_config.backbone_config
+            windows = list(backbone.window_size_per_stage)
+            if self.image_size == FAST_CPU_SIZE and windows == TRAINED_WINDOWS:
+                backbone.window_size_per_stage = FAST_WINDOWS
             self.model = load_model(Sam2VideoModel, folder, resize_config(config, self.image_size))
         if self.model.device.type == "cpu":
             self.model.num_maskmem = min(CPU_MEMORIES, self.model.num_maskmem)

@@ -78,7 +78,8 @@ class ColourSegmenter:
 def stand_ins(monkeypatch):
     monkeypatch.setattr(Tracked, "_has_weights", True)
     monkeypatch.setattr(Tracked, "_detector", ColourDetector())
-    monkeypatch.setattr(Tracked, "_segmenter", ColourSegmenter())
+    segmenter = ColourSegmenter()
+    monkeypatch.setattr(Tracked, "_get_segmenter", lambda *_: segmenter)
     monkeypatch.setattr(Features, "_backbone", ColourBackbone())
 
 
