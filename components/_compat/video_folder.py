@@ -12,12 +12,12 @@ from typing import Any, Literal
 
 import numpy as np
 
-from components.data.indexing import MapStyleDataset
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.images import image_size as size_of
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip
+from registry.data.map_style import MapStyleDataset
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 

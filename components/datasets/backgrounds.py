@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from components.data.indexing import MapStyleDataset
 from components.data.motion.medians import median_image
 from components.data.store.training_masks import NO_MASK, has_training_masks
 from components.data.wrapped_frames import read_extra, read_rgb
 from components.datasets.frames import Frames
+from registry.data.map_style import MapStyleDataset
 from registry.errors import ConfigError
 from registry.protocols import ClipDataset, Encoder
 from registry.roles import DATASETS

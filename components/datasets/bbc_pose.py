@@ -7,12 +7,12 @@ from typing import Any, Literal
 
 import numpy as np
 
-from components.data.indexing import MapStyleDataset
 from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
 from components.data.sources.sampled_files import sample_files
+from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
 from registry.roles import DATASETS
 from registry.type_aliases import Array

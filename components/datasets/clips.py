@@ -7,9 +7,9 @@ from typing import Any
 
 import numpy as np
 
-from components.data.indexing import MapStyleDataset
 from components.data.landmark_sequences import random_window
 from components.data.wrapped_frames import read_extra
+from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset
 from registry.roles import DATASETS
 

@@ -10,12 +10,12 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.indexing import MapStyleDataset
 from components.data.media.damaged_images import replaces_damaged
 from components.data.media.files import is_image
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.sampled_files import sample_files
+from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
 from registry.roles import DATASETS
 

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.indexing import MapStyleDataset
+from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset
 from registry.roles import DATASETS
 

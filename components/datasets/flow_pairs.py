@@ -10,7 +10,6 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.indexing import MapStyleDataset
 from components.data.motion.background import lru_get
 from components.data.motion.optical_flow import (
     FlowCache,
@@ -20,6 +19,7 @@ from components.data.motion.optical_flow import (
     partner_frame,
 )
 from components.data.wrapped_frames import read_extra, read_rgb
+from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
 

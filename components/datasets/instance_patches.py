@@ -11,11 +11,11 @@ from numpy.typing import NDArray
 
 from components.data.formats.coco import read_coco
 from components.data.formats.labels import Labels
-from components.data.indexing import MapStyleDataset
 from components.data.media.damaged_images import describe_damage
 from components.data.media.files import DamagedFileError
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
+from registry.data.map_style import MapStyleDataset
 from registry.io.folders import LeftOut
 from registry.roles import DATASETS
 from registry.runtime.progress import write_line

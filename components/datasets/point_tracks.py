@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from components.data.indexing import MapStyleDataset
 from components.data.wrapped_frames import read_extra, read_rgb
+from registry.data.map_style import MapStyleDataset
 from registry.framing import unwrap_dataset
 from registry.io.provenance import digest_files
 from registry.protocols import ClipDataset, Encoder

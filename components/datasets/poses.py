@@ -15,7 +15,6 @@ from components.data.formats.infer_limbs import infer_limbs
 from components.data.formats.labels import Labels, keypoint_indices
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
-from components.data.indexing import MapStyleDataset
 from components.data.poses.naming import KeypointOrder, name_keypoints
 from components.data.poses.placement import MAX_COORDINATE, Placement, RandomBox
 from components.data.poses.reframing import measure_geometry
@@ -31,6 +30,7 @@ from components.data.poses.sources import find_pose_files, join_poses, read_pose
 from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.datasets.frames import Frames
+from registry.data.map_style import MapStyleDataset
 from registry.findings import Finding, warn, with_origin
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS

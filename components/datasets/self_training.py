@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.indexing import MapStyleDataset
+from registry.data.map_style import MapStyleDataset
 from registry.framing import Framing, describe_dataset
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS

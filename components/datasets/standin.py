@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.indexing import MapStyleDataset
+from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize, as_pair
 from registry.roles import DATASETS
 

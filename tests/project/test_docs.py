@@ -271,6 +271,15 @@ def parse_shell(block: str, page: Path) -> None:
             assert is_tool(words), f"{page_id(page)}: {shlex.join(words)}"
 
 
+def parse_python(block: str) -> None:
+    """Check the arguments that a block which is not run gives to the functions of `zoo`."""
+    calls = [node for node in ast.walk(ast.parse(block)) if isinstance(node, ast.Call)]
+    for call in calls:
+        if re.fullmatch(r"zoo\.\w+", ast.unparse(call.func)):
+            keywords = {word.arg: None for word in call.keywords}
+            inspect.signature(getattr(zoo, call.func.attr)).bind(*call.args, **keywords)
+
+
 def is_tool(words: list[str]) -> bool:
     """Return whether a command starts a known program or a script of the repository."""
     return words[0] in OTHER_PROGRAMS or (words[0] == "python" and (ROOT / words[1]).is_file())
@@ -317,8 +326,9 @@ def test_every_block_of_a_page_runs(page, workspace, hub, request):
     for reason, language, block in BLOCK.findall(read_page(page)):
         if language == "bash":
             (parse_shell if reason else run_shell)(block, page)
+        elif language == "python" and reason:
+            parse_python(block)
         elif language == "python":
-            assert not reason, "Python blocks are run"
             if file := re.match(r"# (\w+\.py)\n", block):  # a file to be written
                 Path(file[1]).write_text(block)
                 continue
@@ -396,7 +406,8 @@ def taught_names():
 
 def returned_classes():
     functions = [getattr(each, name) for each in (zoo, registry) for name in each.__all__]
-    return {f.__annotations__["return"] for f in functions if inspect.isfunction(f)}
+    returned = {f.__annotations__["return"] for f in functions if inspect.isfunction(f)}
+    return {name.removesuffix(" | None") for name in returned}
 
 
 def test_the_api_page_lists_all_that_is_public():

@@ -31,7 +31,7 @@ def unpack_tar(file: Path, folder: Path, max_bytes: int) -> None:
     """
     folder.mkdir()
     try:
-        with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
+        with gzip.open(file, "rb") as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
             _unpack_members(archive, folder, max_bytes)
             while stream.read(CHUNK_BYTES):  # gzip compares its checksum only at the end
                 pass

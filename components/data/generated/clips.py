@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 import numpy as np
 
 from components.data.generated.arguments import check_choices, check_minima
-from components.data.indexing import MapStyleDataset
+from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize, as_pair
 from registry.type_aliases import Array
 

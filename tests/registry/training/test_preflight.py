@@ -165,7 +165,7 @@ def test_the_training_images_are_indexed_once_although_they_are_checked_first(
 
     def record(*args, **kwargs):
         calls.append(args)
-        index(*args, **kwargs)
+        return index(*args, **kwargs)
 
     monkeypatch.setattr(FileFrames, "_index_clips", record)
     weights = tmp_path / "backbone.pth"

@@ -397,6 +397,8 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "worst_region": "",
         "precision": "float32",
         "networks": [],
+        "masks": None,
+        "cutout": None,
         "findings": [],
         "landmarks": keypoints["count"],
     }

@@ -620,7 +620,7 @@ def test_a_folder_is_not_taken_over_by_another_command(fitted, tmp_path, capsys)
 
 @pytest.mark.slow
 def test_a_folder_has_one_writer(fitted):
-    with lock_work_dir(fitted.folder), pytest.raises(ConfigError, match="give another --out"):
+    with lock_work_dir(fitted.folder), pytest.raises(ConfigError, match="give another `out`"):
         zoo.fit(fitted.folder.with_name("set"), fitted.folder, options=TINY)
 
 

@@ -118,7 +118,7 @@ def test_a_wrong_interval_is_refused_by_the_command(tmp_path, capsys):
 
 def test_images_are_said_to_need_a_frame_rate(capsys):
     zoo.predict(make_model(single=True), film(wiggle())[:2], flow_interval=8)
-    assert "the flow follows images only as a recording, with --fps" in capsys.readouterr().err
+    assert "the flow follows images only as a recording, with `fps`" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("interval", "count"), [(1, 6), (16, 3)])

@@ -252,7 +252,7 @@ def test_the_generic_warning_stays_only_where_it_adds_something(model, folder, c
     predict(model, folder / "clip.avi")
     assert "needs labels" in capsys.readouterr().err
     model.ood_detector = OodDetector(9, quantiles, room=1.25)
-    with pytest.warns(UserWarning, match="Add --crop"):
+    with pytest.warns(UserWarning, match="Add crop=True"):
         predict(model, folder / "clip.avi")
 
 

@@ -48,7 +48,7 @@ def test_animals_keep_their_columns_and_absent_ones_are_empty(clip, count):
 @pytest.mark.slow
 def test_a_model_of_single_animals_says_that_it_sees_more(clip, capsys):
     assert zoo.predict(make_model(single=True), clip).xy.shape == (NUM_FRAMES, 1, 2, 2)
-    assert "give their number with --individuals" in capsys.readouterr().err
+    assert "give their number with `num_individuals`" in capsys.readouterr().err
     assert zoo.predict(make_model(single=True), clip, num_individuals=2).xy.shape[1] == 2
 
 

@@ -118,7 +118,7 @@ def test_times_of_a_variable_rate_take_precedence_over_fps(model, crop, tmp_path
     ]
     np.testing.assert_allclose(tracks.times, TICKS / 20, atol=1e-6)
     assert tracks.sizes.tolist() == [[160, 96]] * NUM_FRAMES
-    assert "--fps is ignored" in capsys.readouterr().err
+    assert "`fps` is ignored" in capsys.readouterr().err
     assert list(tmp_path.iterdir()) == [video]
 
 
