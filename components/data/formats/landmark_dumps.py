@@ -23,7 +23,12 @@ from components.data.formats.mediapipe import (
     NUM_HAND,
     without_unset_scores,
 )
-from components.data.formats.text import JSON_SUFFIXES, read_json_values, read_text
+from components.data.formats.text import (
+    JSON_SUFFIXES,
+    UnparsableFileError,
+    read_json_values,
+    read_text,
+)
 from registry.type_aliases import Array
 
 Pose = dict[str, Any]  # each landmark as the file has it, by its name or number
@@ -52,7 +57,8 @@ def is_landmark_dump(file: Path) -> bool:
     if suffix == ".npz" and is_zipfile(file):
         try:
             with ZipFile(file) as archive:
-                return not {"about.npy", "edges.npy"} & {*archive.namelist()}
+                names = {*archive.namelist()}
+            return "xy.npy" not in names or names.isdisjoint(("about.npy", "edges.npy"))
         except BadZipFile:
             return False
     if suffix in JSON_SUFFIXES:
@@ -129,7 +135,7 @@ def _load_arrays(file: Path) -> dict[str, Array]:
             check_limit(file, size, MAX_FILE_BYTES, "bytes")
             return {key: np.asarray(array) for key, array in stored.items()}
     except (ValueError, EOFError, BadZipFile, zlib.error) as error:
-        raise ValueError(
+        raise UnparsableFileError(
             f"'{file}' is damaged, too large, or holds Python objects, which are never loaded. "
             + ADVICE
         ) from error

@@ -15,6 +15,7 @@ import numpy as np
 from components.data.formats.labels import Labels, make_labels
 from components.data.formats.limits import check_shape
 from components.data.formats.text import JSON_SUFFIXES, read_json_values
+from registry.io.folders import LeftOut
 from registry.type_aliases import Array
 
 OPENPOSE = "openpose"  # the format of its labels
@@ -53,11 +54,12 @@ def is_openpose(file: Path) -> bool:
     return bool(re.search(rb'"people"\s*:\s*\[', head))
 
 
-def read_openpose(files: Sequence[Path]) -> Labels:
+def read_openpose(files: Sequence[Path], left_out: LeftOut) -> Labels:
     """Return a row for each person, in the units of the files; hands and faces are not read.
 
     The keypoints are numbered from 0, since the files do not name their model. A file holds one
-    frame or a list of them. Frames without a person are counted in `Labels.notes`.
+    frame or a list of them. Frames without a person are counted in `Labels.notes`, and
+    ``left_out`` gets the errors of its kinds.
 
     Raises:
         ValueError: a file is damaged, the files are of different models, or none has a person.
@@ -67,7 +69,10 @@ def read_openpose(files: Sequence[Path]) -> Labels:
     sizes: list[list[int]] = []
     num_frames = 0
     for file in files:
-        for size, people in _read_frames(file):
+        content = []
+        with left_out.trying(file, announce=False):
+            content = _read_frames(file)
+        for size, people in content:
             num_frames += 1
             for body in people:
                 if bodies and len(body) != len(bodies[0]):
@@ -80,6 +85,7 @@ def read_openpose(files: Sequence[Path]) -> Labels:
                 sizes.append(size)
                 check_shape(file, len(bodies), len(body))
     if not bodies:
+        left_out.raise_first()
         raise ValueError(
             f"OpenPose has found no body in any of {len(files)} files, such as '{files[0]}'. "
             "Use its output for frames that show people."
@@ -122,11 +128,15 @@ def _read_size(frame: dict[str, Any]) -> list[int]:
 
 
 def _read_bodies(frame: dict[str, Any]) -> list[Array]:
-    # the first versions have no suffix
-    lists = [
-        each.get("pose_keypoints") or each["pose_keypoints_2d"] for each in frame["people"] or ()
-    ]
+    lists = map(_find_body, frame["people"] or ())
     return [np.array(numbers, np.float32).reshape(-1, 3) for numbers in lists if numbers]
+
+
+def _find_body(person: dict[str, Any]) -> Any:
+    if all(key.startswith(("hand_", "face_")) for key in person):
+        return None
+    # the first versions have no suffix
+    return person.get("pose_keypoints") or person["pose_keypoints_2d"]
 
 
 def rank_models(labels: Labels) -> list[str]:

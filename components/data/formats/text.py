@@ -41,6 +41,10 @@ class EncodingError(ValueError):
     """A file is in a code page that cannot be identified."""
 
 
+class UnparsableFileError(ValueError):
+    """A file is empty, cut or damaged, as opposed to whole but of another layout."""
+
+
 def read_text(path: str | os.PathLike[str]) -> str:
     """Return the text of a file in UTF-8, UTF-16, UTF-32 or Windows-1252.
 
@@ -56,7 +60,7 @@ def read_text(path: str | os.PathLike[str]) -> str:
     check_file_size(path)
     text = decode_text(path.read_bytes(), path)
     if not text or text.isspace():
-        raise ValueError(f"'{path}' is empty. Copy or download it again.")
+        raise UnparsableFileError(f"'{path}' is empty. Copy or download it again.")
     return text
 
 
@@ -75,7 +79,7 @@ def read_json_values(path: str | os.PathLike[str]) -> list[Any]:
         try:
             value, end = decoder.raw_decode(text, start.start())
         except ValueError as error:
-            raise ValueError(
+            raise UnparsableFileError(
                 f"'{path}' is not valid JSON ({error}). Correct it, or save it again."
             ) from error
         values.append(value)

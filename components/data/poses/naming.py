@@ -87,6 +87,8 @@ def _find_mediapipe_body(
                 "the {count} numbered keypoints have no names or sides. If they are of MediaPipe's "
                 "body, or of Holistic with the body first, set data.prior.keypoint_order=mediapipe."
             )
+            if models := openpose.rank_models(labels):
+                message += f" If they are OpenPose's, set it to {models[0]}."
             remarks.append(Finding("numbered_keypoints", message, "note", count=count))
         return {}
     if len(body) < count:

@@ -6,21 +6,25 @@ import glob
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 
 import numpy as np
 
 from components.data.formats.detect_format import find_export
 from components.data.formats.labels import Labels, make_labels
-from components.data.formats.landmark_dumps import ADVICE, is_landmark_dump
+from components.data.formats.landmark_dumps import ADVICE, is_landmark_dump, read_landmark_dump
 from components.data.formats.limits import check_shape
 from components.data.formats.openpose import is_openpose, read_openpose
 from components.data.formats.skeleton_file import SKELETON_FILE
+from components.data.formats.text import UnparsableFileError
 from components.data.formats.yolo import is_yolo
+from components.data.media.damaged_images import describe_damage
 from components.data.media.files import is_image, is_video, natural_sort_key
-from components.data.media.skipped_files import describe_skipped
+from components.data.media.skipped_files import MAX_LISTED_FILES, describe_skipped
 from components.data.store.database import is_prepared
 from registry.findings import Finding
+from registry.io.folders import LeftOut
 
 # Of files that differ only in these, as DeepLabCut's table and its HDF5 file do, the first is read.
 POSE_SUFFIXES = (".csv", ".tsv", ".json", ".xml", ".slp", ".h5", ".hdf5", ".npz", ".nwb")
@@ -58,8 +62,9 @@ def _list_folder(folder: Path, remarks: list[str]) -> list[Path]:
         if not any(part.startswith(".") for part in file.relative_to(folder).parts)
     ]
     by_stem: dict[Path, Path] = {}
-    has_poses = any(file.suffix.lower() in POSE_SUFFIXES for file in files)
-    for suffix in reversed(POSE_SUFFIXES if has_poses else FALLBACK_SUFFIXES):
+    has_fallback = any(file.suffix.lower() in FALLBACK_SUFFIXES for file in files)
+    needs_fallback = has_fallback and not any(map(_may_have_poses, files))
+    for suffix in reversed(FALLBACK_SUFFIXES if needs_fallback else POSE_SUFFIXES):
         by_stem |= {file.with_suffix(""): file for file in files if file.suffix.lower() == suffix}
     others = [file for file in files if file.with_suffix("") not in by_stem]
     others = [file for file in others if not (is_image(file) or is_video(file))]
@@ -68,37 +73,57 @@ def _list_folder(folder: Path, remarks: list[str]) -> list[Path]:
     return sorted(by_stem.values(), key=natural_sort_key)
 
 
+def _may_have_poses(file: Path) -> bool:
+    """Return whether a file is of `POSE_SUFFIXES`, and not just a record of settings."""
+    if file.suffix.lower() not in POSE_SUFFIXES:
+        return False
+    if is_openpose(file) or not is_landmark_dump(file):
+        return True
+    return bool(read_landmark_dump(file).has_points.any())
+
+
 def read_pose_files(
     files: Sequence[Path], read: Callable[[str], Labels], remarks: list[str]
 ) -> Iterator[tuple[str, Labels]]:
     """Yield each file with what ``read`` returns for it; those of OpenPose come as one.
 
+    A tool that is stopped leaves its last file empty or cut. Such files are named in ``remarks``.
+
     Raises:
-        FileNotFoundError, ValueError: a file is missing or cannot be read.
+        FileNotFoundError, ValueError: a file is missing or of no known layout, or none has poses.
     """
+    damaged = LeftOut(UnparsableFileError)
     frames = dict.fromkeys(filter(is_openpose, files))
     if frames:
-        labels = read_openpose(list(frames))
+        labels = read_openpose(list(frames), damaged)
         remarks += labels.notes
         yield str(next(iter(frames)).parent), labels
     empty = []
     for file in files:
         if file in frames:
             continue
-        labels = read(str(file))
+        with damaged.trying(file, announce=False):
+            labels = read(str(file))
+        if str(file) in damaged.errors:
+            continue
         if not labels.has_points.any() and is_landmark_dump(file):
             empty.append(file)
         else:
             yield str(file), labels
-    if len(empty) == len(files):
+    if len(empty) + len(damaged.errors) == len(files):
+        damaged.raise_first()
         raise ValueError(
-            f"'{empty[0]}' has no landmarks, and is not a file of COCO or OpenPose. {ADVICE}"
+            f"no poses were recognized in '{empty[0]}'. It is not laid out as COCO's labels, or "
+            f"with the 'people' of OpenPose. {ADVICE}"
         )
     if empty:
         remarks.append(
             f"left out: {len(empty)} of the {len(files)} files, in which no landmarks were found, "
             f"such as '{empty[0]}'"
         )
+    remarks += map(describe_damage, islice(damaged.errors.values(), MAX_LISTED_FILES))
+    if len(damaged.errors) > MAX_LISTED_FILES:
+        remarks.append(f"left out: {len(damaged.errors) - MAX_LISTED_FILES} more damaged files")
 
 
 def join_poses(parts: Mapping[str, Labels], remarks: list[str]) -> Labels:

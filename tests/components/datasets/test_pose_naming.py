@@ -141,6 +141,37 @@ def test_a_flat_array_of_holistic_for_each_frame():
     assert any("1 of the 7 files" in line for line in Poses(source=".").list_remarks())
 
 
+def test_arrays_are_found_beside_a_file_of_settings():
+    np.save("poses.npy", BODY)
+    write_json({"fps": 30}, "settings.json")
+    assert_body(".")
+    np.savez("poses.npz", landmarks=BODY, edges=[[0, 1]])
+    assert_body("poses.npz")
+
+
+@pytest.mark.parametrize("frames", [POINTS[1:], list(map(as_openpose, make_body_25b(5)))])
+def test_empty_and_cut_files_among_others_are_named_and_left_out(frames):
+    Path("cut.json").write_text(json.dumps(frames[0])[:90])
+    Path("empty.json").touch()
+    with pytest.raises(ValueError, match=r"cut\.json' is not valid JSON"):
+        Poses(source=".")
+    for t, frame in enumerate(frames):
+        write_json(frame, f"{t}.json")
+    prior = Poses(source=".")
+    assert (len(prior), list_codes(prior).count("damaged_file")) == (5, 2)
+
+
+def test_a_person_of_controlnet_may_have_only_a_hand():
+    frame = as_openpose(make_body_25b(1)[0])
+    frame["people"].append({"hand_left_keypoints_2d": [0.5] * 63})
+    assert len(Poses(source=write_json(frame))) == 1
+
+
+def test_an_array_of_openpose_is_told_its_option():
+    np.save("poses.npy", make_body_25b())
+    assert any("set it to body_25b" in line for line in Poses(source="poses.npy").list_remarks())
+
+
 def test_other_content_is_refused_with_the_layouts():
     np.save("shape.npy", np.ones((4, 7)))
     np.save("objects.npy", POINTS)
