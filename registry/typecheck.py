@@ -292,6 +292,8 @@ def to_plain(node: Any, depth: int = 0) -> Any:
         return float(str(node))  # the number that was written, without float32's rounding error
     if isinstance(node, range):
         return list(node)
+    if isinstance(node, np.ndarray) and node.dtype in (np.float16, np.float32):
+        return to_plain(list(node) if node.ndim else node[()], depth + 1)
     return node.tolist() if hasattr(node, "tolist") else node
 
 

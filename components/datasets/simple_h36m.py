@@ -170,7 +170,8 @@ class SimpleH36M(MapStyleDataset):
             raise FileNotFoundError(
                 f"datasets/simple_h36m: no sequence in '{folder}'. Download human_images.tar.gz, "
                 "linked from github.com/YutingZhang/lmdis-rep, and set root= to its folder with "
-                f"{self.layout}."
+                f"{self.layout}. If that folder is absent or empty, this fetches it: "
+                "keypoint-zoo train CONFIG --download"
             )
         return selected
 

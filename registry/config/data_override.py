@@ -35,7 +35,7 @@ from pathlib import Path
 from typing import Any
 
 from registry._compat import configs as compat
-from registry.config.edits import Edit
+from registry.config.edits import Edit, walk
 from registry.config.files import is_resolved, move_custom_imports, read_config, unused_variables
 from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import locate_config
@@ -78,14 +78,17 @@ def locate_data(data: PathLike) -> Path | None:
     return None if file.parent == path and not any(path.glob("*.pth")) else file
 
 
-def root_option(source: Path | Mapping[str, Any], data: PathLike) -> dict[str, str]:
-    """Return the option by which a config learns from a prepared set, a video or a folder.
+def root_options(source: Path | Mapping[str, Any], data: PathLike) -> dict[str, str]:
+    """Return the options by which a config learns from a prepared set, a video or a folder.
+
+    In a config for a benchmark, the other splits of that benchmark are read from there too.
 
     Raises:
         ConfigError: its training set reads no files.
     """
     root = os.path.expanduser(data)
-    dataset = read_config(source, {}).get("data", {}).get("train") or {}
+    section = read_config(source, {}).get("data", {})
+    dataset = section.get("train") or {}
     key = "data.train"
     while "root" not in dataset:
         inner = next((name for name in RECORDING_ARGUMENTS if dataset.get(name)), None)
@@ -96,7 +99,12 @@ def root_option(source: Path | Mapping[str, Any], data: PathLike) -> dict[str, s
             )
         dataset = dataset[inner]
         key += f".{inner}"
-    return {f"{key}.root": root}
+    if dataset.get("type") == "datasets/frames" and not dataset.get("split"):
+        return {f"{key}.root": root}
+    paths = {
+        key: path for key, path in walk(section, "data.") if key.endswith((".root", ".source"))
+    }
+    return {key: root for key, path in paths.items() if path == dataset["root"]}
 
 
 def read_with_data(

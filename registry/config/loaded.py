@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, SupportsIndex
 
@@ -15,8 +15,10 @@ from mmengine.config import Config
 from registry._compat.configs import AliasedDict
 from registry._compat.tables import VARIABLES
 from registry.config.edits import walk
+from registry.config.files import is_resolved, used_variables
 from registry.config.inheritance import MERGED_KEYS
-from registry.config.locations import locate_config
+from registry.config.locations import is_readable, locate_config
+from registry.config.sections import parse_section
 from registry.findings import Finding
 from registry.type_aliases import PathLike
 
@@ -79,19 +81,26 @@ def copy_variables(cfg: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def describe_ignored_variables(cfg: Mapping[str, Any]) -> list[Finding]:
-    """Return a note on each variable that differs from all settings of its name.
+    """Return a note on each variable that has no effect, and differs from all settings of its name.
 
-    This is for a config without a file to run again, in which a changed variable has no effect.
+    A variable counts only if the config has a file to run again, and that file reads it.
     """
     message = (
-        "{name} is {value}, but {key} is {used}, and only that counts in a saved config or a plain "
-        "dict. To change all uses of {name}, give it as an option of the .py config."
+        "{name} is {value}, but {key} is {used}, and only that counts. Set that key; a variable "
+        "has an effect only in a .py config that reads it, and not in a saved one or a plain dict."
     )
-    settings = dict(walk({key: cfg[key] for key in ("model", "losses", "data") if key in cfg}))
+    file = source_file(cfg)
+    is_code = file is not None and not is_resolved(file) and is_readable(file)
+    read = used_variables(file) if file and is_code else set()
+    sections = {key: cfg[key] for key in ("model", "losses", "data") if key in cfg}
+    train = parse_section(cfg, "train")
+    sections["train"] = {field.name: getattr(train, field.name) for field in fields(train)}
+    settings = dict(walk(sections))
     notes = []
     for name, value in copy_variables(cfg).items():
         uses = {key: used for key, used in settings.items() if key.endswith(f".{name}")}
-        if isinstance(value, (int, float)) and uses and value not in uses.values():
+        is_ignored = name not in read and isinstance(value, (int, float))
+        if is_ignored and uses and value not in uses.values():
             key, used = next(iter(uses.items()))
             notes.append(
                 Finding(

@@ -22,7 +22,7 @@ from registry._compat.options import translate_variables, without_regressors_muo
 from registry._compat.signatures import accepts_old_names
 from registry.config import init_from, swaps
 from registry.config.class_names import with_registered_names
-from registry.config.data_override import locate_data, read_with_data, root_option
+from registry.config.data_override import locate_data, read_with_data, root_options
 from registry.config.edits import Edit
 from registry.config.files import (
     RESOLVED_CONFIG_MESSAGE,
@@ -80,7 +80,7 @@ def load_config(
             ``data.train.root`` works for clips of frames as it does for frames.
         data: another config, by name or path, whose data this method should use; see
             registry/config/data_override.py. A prepared set, a video or a folder of images becomes
-            the ``root`` of ``data.train``.
+            the ``root`` of ``data.train``, and of the other splits of a benchmark.
 
     Returns:
         The resolved config: dicts, lists and numbers. ``origins`` holds the resolved init
@@ -96,8 +96,9 @@ def load_config(
         ref, changes = _split_config_object(ref)
     source: Source = ref if isinstance(ref, Mapping) else locate_config(ref)
     if data is not None and data_file is None:
-        changes = {**changes, **root_option(source, data)}
-    options = without_merge_marks(order_options([*changes.items(), *_plain_options(options)]))
+        changes = {**changes, **root_options(source, data)}
+    pairs = [*changes.items(), *plain_options(options).items()]
+    options = without_merge_marks(order_options(pairs))
     record = LoadRecord(source.absolute(), {}, None, {}) if isinstance(source, Path) else None
     given = options
     if isinstance(source, Mapping):
@@ -119,12 +120,13 @@ def load_config(
     return LoadedConfig(cfg, LoadRecord(record.file, given, data_file, copy_variables(cfg)))
 
 
-def _plain_options(options: Mapping[str, Any] | None) -> list[tuple[str, Any]]:
+def plain_options(options: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return a caller's options without paths and NumPy's types, or raise a ConfigError."""
     if options and not hasattr(options, "items"):
         raise ConfigError(
             f"options must be a dict, such as {{'train.iterations': 100}}, not {options!r}."
         )
-    return [(key, to_plain(value)) for key, value in (options or {}).items()]
+    return {key: to_plain(value) for key, value in (options or {}).items()}
 
 
 def _find_changed_variables(

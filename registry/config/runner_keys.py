@@ -28,7 +28,7 @@ UNSUPPORTED_KEYS = {
     "auto_scale_lr": "Set the learning rate for your batch size",
     "randomness": "Set train.seed",
     "work_dir": "Give --work-dir, or the argument work_dir in Python",
-    "resume": "Give --resume, or resume='auto' in Python",
+    "resume": "Give --resume, or resume=True in Python",
     "launcher": "Give --launcher",
     "load_from": "Set train.init=dict(pipeline='FILE.pth')",
     "compile": "Set train.compile",

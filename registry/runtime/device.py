@@ -27,7 +27,7 @@ _working_gpus: set[torch.device] = set()
 _cpu_runs_bfloat16: dict[bool, bool] = {}  # with the backward pass? -> did the probe succeed?
 
 
-def select_device(name: str | None = None) -> torch.device:
+def select_device(name: str | torch.device | None = None) -> torch.device:
     """Return the device to compute on.
 
     Args:
@@ -40,6 +40,7 @@ def select_device(name: str | None = None) -> torch.device:
     """
     if name is None:
         return _requested.get() or default_device()[0]
+    name = str(name)
     if not re.fullmatch(r"cpu|mps|cuda(:(0|[1-9][0-9]?))?", name):
         raise ConfigError(f"--device: unknown device '{name}'. Use cpu, cuda, cuda:N or mps.")
     device = torch.device(name)
@@ -175,7 +176,7 @@ def _probe_gpu(device: torch.device) -> int:
 
 
 @contextlib.contextmanager
-def use_device(name: str | None) -> Iterator[torch.device]:
+def use_device(name: str | torch.device | None) -> Iterator[torch.device]:
     """Make a device the result of ``select_device()`` within a block of the current thread.
 
     Args:

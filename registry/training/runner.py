@@ -96,8 +96,8 @@ def train_and_evaluate(
     init_root = init_root or work_dir.parent
     stage = Stage(resolved, work_dir, init_root, parse_resume(resume), command=command, draws=True)
     stage.name = _name_config(source or cfg)
-    file = Path(source) if source else source_file(resolved)
-    if command == "train" and not resume and (file is None or is_resolved(file)):
+    is_derived = source and not source_file(resolved)  # the library has changed a user's config
+    if command == "train" and not is_derived and not (work_dir / "last.pth").exists():
         for note in describe_ignored_variables(resolved):
             stage.say(note)
     with training_context(work_dir, launcher, device) as cleanup:

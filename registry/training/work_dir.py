@@ -85,6 +85,11 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
             )
         return None
     start = Path(resume)
+    if not start.exists() and not start.suffix:  # such as "latest", by which other tools resume
+        raise ConfigError(
+            f"there is no checkpoint '{start}'. To continue the run in {work_dir}, use --resume "
+            "alone."
+        )
     if last.is_file() and start.parent.resolve() != work_dir.resolve():
         raise ConfigError(
             f"{work_dir} already holds a run, which --resume without a file continues. To continue "

@@ -76,7 +76,8 @@ def test_a_missing_release_of_human36m(tmp_path):
         f"in '{tmp_path}/S1/BackgroudMask'. Download human_images.tar.gz, linked from "
         "github.com/YutingZhang/lmdis-rep, and set root= to its folder with "
         "S*/WithBackground/<sequence>/<n>.jpg, S*/BackgroudMask/<sequence>/<n>.png and "
-        "S*/Landmarks/<sequence>/<n>.mat."
+        "S*/Landmarks/<sequence>/<n>.mat. If that folder is absent or empty, this fetches it: "
+        "keypoint-zoo train CONFIG --download"
     )
 
 

@@ -137,8 +137,8 @@ def _receive(response: Any, file: Path, size: int, max_bytes: int) -> None:
         while chunk := _read_chunk(response):
             if not size and WEB_PAGE.match(chunk):
                 raise DownloadError(
-                    "the answer is a web page. Fetch the file with a browser; `keypoint-zoo "
-                    "convert` takes the path of a checkpoint."
+                    "the answer is a web page. Fetch the file with a browser. If it is a "
+                    "checkpoint, give its path to `keypoint-zoo convert`."
                 )
             size += len(chunk)
             if max(size, total or 0) > max_bytes:

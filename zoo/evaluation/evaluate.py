@@ -16,7 +16,7 @@ from registry._compat.corrected_recipes import config_of_model
 from registry.config.data_override import locate_data
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.loaded import ConfigRef
-from registry.config.loader import load_config
+from registry.config.loader import load_config, plain_options
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import find_differences
@@ -104,7 +104,7 @@ def score(
         name = str(path)
     run_cfg = model.run_config if run is None else run.config
     source = run_cfg if config is None else config
-    overrides = dict(options or {})
+    overrides = plain_options(options)
     if source is None:
         source, training_overrides = _find_training_config(model, name, bool(data), overrides)
         overrides = {**training_overrides, **overrides}

@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from mmengine.config import Config
+
 from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.evaluation.results_table import align_columns, format_notes, format_results
@@ -100,6 +102,8 @@ def evaluate(
         return _score_keypoints(scored, labels, sigmas)
     if sigmas is not None or _is_keypoints(ref):
         raise UsageError("To score predicted keypoints, give their labels: --labels FILE.")
+    if isinstance(ref, (Mapping, Config)) and not predictions:
+        raise UsageError("A config has no weights. Give a run or a model first, and config=.")
     if predictions and is_for_model:
         raise UsageError("--predictions takes a config, with --cfg-options alone.")
     if landmark_cache and without_labels:
@@ -109,7 +113,7 @@ def evaluate(
     from zoo.evaluation.evaluate import score
     from zoo.evaluation.external_frames import score_frames
 
-    with use_device(None if device is None else str(device)), keep_rng_state():
+    with use_device(device), keep_rng_state():
         if predictions:
             return Scores(score_frames(scored, Path(predictions), options))
         rows = score(

@@ -15,7 +15,7 @@ from mmengine.dist import get_rank
 from components.hooks.summary import suggest_commands
 from registry.advice import public_function
 from registry.config.loaded import ConfigRef, get_load_record, source_file
-from registry.config.loader import load_config
+from registry.config.loader import load_config, plain_options
 from registry.config.locations import config_name
 from registry.config.sections import is_recipe
 from registry.data.out_of_distribution import predict_command
@@ -131,7 +131,7 @@ def train(
         >>> tracks = zoo.predict(run, "clip.mp4")  # doctest: +SKIP
     """
     check_data_choice(data, rehearse)
-    options = {**(options or {}), **({"train.amp": True} if amp else {})}
+    options = {**plain_options(options), **({"train.amp": True} if amp else {})}
     cfg = load_config(config, options, data=data)
     folder = choose_work_dir(cfg, work_dir, bool(rehearse))
     start = parse_resume(resume)
@@ -185,7 +185,7 @@ def experiment_context(
     """
     try:
         with (
-            use_device(None if device is None else str(device)),
+            use_device(device),
             use_precision(precision or requested_precision()),
             keep_rng_state(),
         ):

@@ -51,6 +51,9 @@ def test_a_variable_that_can_no_longer_apply_is_named():
     assert not describe_ignored_variables(cfg)
     [note] = describe_ignored_variables({**cfg, "num_landmarks": 10})
     assert note.startswith("num_landmarks is 10, but model.encoder.num_landmarks is 30")
+    cfg |= {"seed": 4, "num_landmarks": 10}
+    [note] = describe_ignored_variables(load_config(cfg))
+    assert note.startswith("seed is 4, but train.seed is 0")
 
 
 @pytest.mark.slow
@@ -70,3 +73,8 @@ def test_a_plugin_without_ports_gets_the_channels_that_it_requires():
 def test_frames_reach_the_dataset_that_reads_them(tmp_path):
     for name, inner in (("discovery_pose", "frame_dataset"), ("mocap_frames", "unlabelled")):
         assert load_config(name, data=tmp_path)["data"]["train"][inner]["root"] == str(tmp_path)
+
+
+def test_the_folder_of_a_benchmark_serves_all_its_splits(tmp_path):
+    assert "data/simple_h36m" not in str(load_config("keypointgan_h36m", data=tmp_path))
+    assert load_config("imm_photos", data=tmp_path)["data"]["test"]["root"] == "data/labelled"

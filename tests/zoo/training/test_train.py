@@ -94,7 +94,13 @@ def test_wrong_arguments_are_named():
     ):
         with pytest.raises(ConfigError, match=message):
             zoo.train(*arguments)
+    with pytest.raises(ConfigError, match="options must be a dict"):
+        zoo.train("tiny.py", options=["train.seed=1"])
+    with pytest.raises(ValueError, match="config has no weights"):
+        zoo.evaluate(registry.load_config("tiny.py"))
     assert not Path("work_dirs").exists()
+    with pytest.raises(ConfigError, match=r"'latest'.*resume=True"):
+        registry.train("tiny.py", resume="latest", device=torch.device("cpu"))
 
 
 def test_keypoints_are_scored_against_labels():
