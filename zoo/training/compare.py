@@ -110,7 +110,12 @@ def compare(
     """
     folder = Path(out).expanduser()
     minutes = float(minutes)
-    if not minutes > 0 or not isinstance(seeds, Integral) or seeds < 1:
+    if not isinstance(seeds, Integral):
+        raise ConfigError(
+            f"--seeds is a number of runs, not {seeds!r}. To name the seeds, put train.seed "
+            "into --grid."
+        )
+    if not minutes > 0 or seeds < 1:
         raise ConfigError("a comparison needs --minutes above 0 and --seeds of at least 1.")
     if isinstance(configs, str) or not isinstance(configs, Sequence):
         configs = [configs]

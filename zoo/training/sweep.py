@@ -9,7 +9,7 @@ import json
 import re
 import shutil
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,7 @@ from typing import Any
 from components.hooks.stopwatch import TimingFinished
 from registry.config.files import config_name, read_config
 from registry.config.loaded import ConfigRef, get_load_record, source_file
-from registry.config.loader import load_config
+from registry.config.loader import load_config, plain_options
 from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
@@ -63,7 +63,7 @@ class SweepRun:
         config, options, data: the arguments of :func:`registry.config.loader.load_config`.
         folder: holds plan.json, result.json and a work directory per training stage.
         seconds: its time budget for training.
-        group_folders: those of all runs of its group, which get the same length.
+        seed_folders: those of the runs of all its seeds, also in a grid. They get one length.
         cfg: its resolved config, after :func:`resolve_runs`.
         given: the keys of the schedule that the user has set, such as ``train.iterations``.
     """
@@ -75,7 +75,7 @@ class SweepRun:
     data: PathLike | None
     folder: Path
     seconds: float
-    group_folders: Sequence[Path] = ()
+    seed_folders: Sequence[Path] = ()
     cfg: dict[str, Any] | None = None
     given: Sequence[str] = ()
 
@@ -125,7 +125,7 @@ def plan_runs(
 ) -> list[SweepRun]:
     """Return the runs of every config with every combination of values and every seed."""
     values = _list_choices(grid)
-    shared = to_plain(options or {})
+    shared = plain_options(options)
     if repeated := sorted(values.keys() & shared):
         raise ConfigError(f"--grid and --cfg-options both set {repeated[0]}. Leave one out.")
     runs = []
@@ -152,10 +152,15 @@ def plan_runs(
 def _list_choices(grid: Mapping[str, Any] | Sequence[str]) -> dict[str, Sequence[Any]]:
     if not isinstance(grid, Mapping):
         grid = parse_grid([grid] if isinstance(grid, str) else grid)
-    return {
-        key: values if isinstance(values, (list, tuple)) else [values]
-        for key, values in to_plain(grid).items()
-    }
+    return {key: _as_choices(values) for key, values in to_plain(grid).items()}
+
+
+def _as_choices(values: Any) -> list[Any]:
+    if isinstance(values, (str, Mapping)) or not isinstance(values, Iterable):
+        return [values]
+    # A set has another order in each process.
+    ordered = sorted(values, key=str) if isinstance(values, (set, frozenset)) else values
+    return list(map(to_plain, ordered))
 
 
 def _source_of(config: ConfigRef) -> str:
@@ -179,7 +184,7 @@ def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
         ConfigError: a config is wrong; the message names its group.
     """
     configs = []
-    given: dict[str, set[str]] = {}  # by source: a grid may also hold a config's own value
+    given: dict[int, set[str]] = {}  # for all runs of a config, as a grid may hold its own value
     last_of_group = {run.group: run for run in runs}
     for run in runs:
         try:
@@ -189,17 +194,22 @@ def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
         except ConfigError as error:
             raise ConfigError(f"{run.group}: {error}") from error
         configs.append(dict(cfg))
-        given.setdefault(_source_of(run.config), set()).update(_find_given(cfg, run.options))
+        given.setdefault(id(run.config), set()).update(_find_given(cfg, run.options))
     return [
         replace(
             run,
             config=_source_of(run.config),
-            group_folders=[each.folder for each in runs if each.group == run.group],
+            seed_folders=[each.folder for each in runs if _is_same_but_for_seed(each, run)],
             cfg=cfg,
-            given=sorted(given[_source_of(run.config)]),
+            given=sorted(given[id(run.config)]),
         )
         for run, cfg in zip(runs, configs)
     ]
+
+
+def _is_same_but_for_seed(first: SweepRun, second: SweepRun) -> bool:
+    options = [{**run.options, SEED_KEY: None} for run in (first, second)]
+    return first.config is second.config and options[0] == options[1]
 
 
 def _find_given(cfg: Mapping[str, Any], options: Mapping[str, Any]) -> set[str]:
@@ -351,18 +361,18 @@ def _apply_plan(
 
 
 def _get_plan(run: SweepRun) -> dict[str, Any]:
-    """Return a run's plan.json, whose seconds per iteration are measured once for its group."""
+    """Return a run's plan.json, whose seconds per iteration are measured once for all seeds."""
     if plan := _read_first_plan([run.folder]):
         return plan
     cfg = run.load_config()
     paces = {}
-    if STEPS_KEY not in run.given and not _read_first_plan(run.group_folders):
+    if STEPS_KEY not in run.given and not _read_first_plan(run.seed_folders):
         write_status("measuring the time of an iteration ...")
         paces = {name: _measure_step_time(each, run) for name, each in _collect_stages(cfg).items()}
     plan = {"paces": paces, "seconds": run.seconds, "given": run.given}
     # Several processes may have measured at once; the first to get here decides.
-    with exclusive_lock(lock_file_of(run.folder.parent / f"{run.group}.plan")):
-        plan = {**(_read_first_plan(run.group_folders) or plan), "config": cfg}
+    with exclusive_lock(lock_file_of(run.folder.parent / "plans")):
+        plan = {**(_read_first_plan(run.seed_folders) or plan), "config": cfg}
         write_text(run.folder / "plan.json", json.dumps(plan, indent=2))
     return plan
 

@@ -232,3 +232,19 @@ def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch
     assert (first["iterations"], later["iterations"]) == (8, 4)
     assert first["lr_factors"] == [[2, 1.0], [8, 0.1]]
     assert result["iterations"] == 4
+
+
+@pytest.mark.slow
+def test_the_seeds_of_a_grid_get_one_length_and_each_config_its_own(tmp_path, monkeypatch):
+    step_times = iter([20, 60])
+    monkeypatch.setattr(sweep, "_measure_step_time", lambda *_: next(step_times))
+    file = write_config(tmp_path, text=SHORTEST)
+    configs = [load_config(file), load_config(file, {"train.iterations": 1})]
+    found = zoo.compare(configs, grid={"train.seed": {4, 8}}, minutes=1, out=tmp_path / "out")
+    assert read_settings(found, "iterations", "seed") == [(3, 4), (3, 8), (1, 4), (1, 8)]
+
+
+def test_a_grid_takes_any_iterable(tmp_path):
+    grid = {"a": np.float32([0.1, 0.2]), "b": iter([Path("x")]), "c": "text"}
+    names = [run.name for run in sweep.plan_runs(["one.py"], tmp_path, 1, grid)]
+    assert names == ["one_a=0.1_b=x_c=text", "one_a=0.2_b=x_c=text"]
