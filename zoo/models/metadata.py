@@ -180,7 +180,7 @@ def without_local_finder(preprocess: Mapping[str, Any]) -> dict[str, Any]:
         return dict(preprocess)
     message = (
         "the subject finder needs '{path}', which is a path on this machine. The package therefore "
-        "names no finder, and --crop takes the default one."
+        "names no finder, and cropping takes the default one."
     )
     warn(Finding("local_finder", message, path=path), stacklevel=2)
     return {key: value for key, value in preprocess.items() if key != "finder"}

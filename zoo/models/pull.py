@@ -102,7 +102,7 @@ def _infer_entry_name(located: LocatedPackage) -> str:
             return name
     raise InstallRefusedError(
         f"The package is called '{located.entry.name}', which is not an entry. Give one: --install "
-        "NAME."
+        "NAME, or install=NAME in Python."
     )
 
 

@@ -20,11 +20,13 @@ GENERATED_KEYS = (
 )
 LICENSE_DETAILS = {"license_name": r"\S+ licence", "license_link": "LICENSE"}  # generated values
 FOLDER_COMMENT = "  # the folder of this card; or its path"
-LOADED_LOCATION = re.compile(r'^model = zoo\.load\("(dir:\.|hf:[^"@]+)"\)', re.MULTILINE)
+LOADED_LOCATION = re.compile(
+    r'^model = zoo\.load\("(dir:\.|hf:[^"@]+|[a-z0-9.-]+)"\)', re.MULTILINE
+)
 
 
 def with_repo_id(card: str, repo_id: str) -> str:
-    """Return a card whose examples name this repository, instead of a folder or another one."""
+    """Return a card whose examples name this repository, instead of any other reference."""
     match = LOADED_LOCATION.search(card)
     if match is None:
         return card

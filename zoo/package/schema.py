@@ -272,7 +272,7 @@ def check_name(name: str, where: str) -> None:
 
 def to_entry_name(text: str) -> str:
     """Return the name of a repository or a folder in the spelling of entries."""
-    return text.rpartition("/")[2].replace("_", "-").lower()
+    return text.rpartition("/")[2].replace("_", "-").lstrip("-").lower()
 
 
 _REPO_NAME_PART = r"\w(?:[\w.-]{0,94}\w)?"

@@ -15,6 +15,7 @@ from tests.support.paths import ROOT
 from tests.zoo.models.test_package_run import finished as finished
 from zoo.cli import main
 from zoo.errors import IntegrityError
+from zoo.models.publishing.model_card.usage import render_usage
 
 pytestmark = pytest.mark.slow
 
@@ -87,6 +88,21 @@ def test_a_card_loads_the_repository_that_it_is_pushed_to(client, finished, tmp_
         assert former not in card
         assert zoo.verify(folder).ok
     assert "takes no license" in client.fail("zoo.push", folder, "alice/x", license="mit").text
+
+
+def test_the_card_of_a_bundled_model_loads_its_copy(client):
+    client("zoo.push", f"dir:{ENTRY.folder}", "alice/copy")
+    card = read(Path(client("huggingface_hub.snapshot_download", "alice/copy")))[2]
+    assert 'zoo.load("hf:alice/copy")' in card
+    assert f'("{ENTRY.name}"' not in card
+    assert "there is no folder" in client.fail("zoo.push", "typo", "alice/x", license="mit").text
+
+
+def test_a_card_asks_for_crop_only_if_the_model_does_not_crop_by_itself():
+    config = json.loads((ENTRY.folder / "config.json").read_bytes())
+    assert "clip.mp4 --crop" in render_usage(config, "mine")
+    config["preprocess"]["crop_at_inference"] = True
+    assert "--crop" not in render_usage(config, "mine")
 
 
 def test_the_card_of_a_snapshot_may_not_be_any_other_file(tmp_path):

@@ -91,9 +91,11 @@ def push(
 
 def _as_package(source: Any, dest: Path, repo_id: str, options: dict[str, Any]) -> Path:
     """Return the folder of a package; that of a model or a run is first written to ``dest``."""
+    if isinstance(source, str):  # as zoo.load reads it
+        source = os.path.expanduser(source.removeprefix("dir:"))
     path = Path(source) if isinstance(source, (str, os.PathLike)) else None
     if path is not None and not is_run(path):
-        if options:
+        if options and path.exists():  # else the upload says that it is missing
             raise TypeError(
                 f"a package is uploaded as it is, so push takes no {', '.join(options)} for "
                 f"'{path}'. To change it, push the model that zoo.load returns."

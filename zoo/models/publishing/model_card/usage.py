@@ -107,12 +107,21 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
         )
     if (crop_scale := get_crop_scale(config)) is None:
         return ""
+    if config["preprocess"].get("crop_at_inference"):
+        option = ""
+        advice = "`predict` follows the subject and crops by itself"
+        otherwise = "With `--no-crop` (`crop=False` in `zoo.predict`), or for a single image"
+    else:
+        option = " --crop"
+        advice = (
+            "`predict` needs `--crop` (`crop=True` in `zoo.predict`), which follows the subject"
+        )
+        otherwise = "Without that option"
     return (
         "This model was trained on square crops around the subject, "
         f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
-        "whole frames, `predict` needs `--crop` (`crop=True` in `zoo.predict`), which follows "
-        "the subject:\n\n"
-        f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 --crop "
+        f"whole frames, {advice}:\n\n"
+        f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4{option} "
         "--out results\n```\n\n"
-        "Without that option, give it such crops:\n\n"
+        f"{otherwise}, give it such crops:\n\n"
     )
