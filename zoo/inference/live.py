@@ -10,6 +10,7 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from registry.advice import public_function
 from registry.instances import Detections
 from registry.runtime.modules import eval_mode
 from registry.runtime.progress import write_line
@@ -75,6 +76,7 @@ class LivePredictor:
 
     _noun = ANIMAL  # for pickles of earlier releases
 
+    @public_function
     def __init__(
         self,
         model: Model | str | Path,

@@ -36,7 +36,7 @@ def check_has_masks(model: Model, recording: Recording) -> None:
     if recording.is_prepared:
         problem = "and none is stored with its crops. Crop the recording itself, with --subject X,Y"
     elif recording.is_single_image:
-        problem = "and a subject finder needs several frames. Leave out --masks and --cutout"
+        problem = "and a subject finder needs several frames. Give a clip, or a factorized model"
     else:
         problem = "but a subject finder can. Add --crop"
     raise ConfigError(f"the model draws no masks for '{recording.path}', {problem}.")
@@ -45,7 +45,15 @@ def check_has_masks(model: Model, recording: Recording) -> None:
 def with_masks(
     tracks: Tracks, recording: Recording, model: Model | None = None, batch_size: int = 1
 ) -> Tracks:
-    """Return the tracks with the finder's masks; with the model's if those are rough or missing."""
+    """Return the tracks with the finder's masks; with the model's if those are rough or missing.
+
+    Raises:
+        FileNotFoundError: a model is given, but the size of the frames is unknown.
+    """
+    if model is not None and tracks.sizes is None:
+        raise FileNotFoundError(
+            f"masks need the frame size of '{recording.path}', which is gone. Put it back."
+        )
     masks = read_stored_masks(recording)
     is_rough = isinstance(recording, PreparedRecording) and any(
         recording.store.finding(clip).get("rough_masks") for clip in recording.clips
@@ -110,12 +118,9 @@ def _iter_views(model: Model, recording: Recording, tracks: Tracks) -> Iterator[
 
 
 @torch.no_grad()
-def _draw_masks(
-    model: Model, recording: Recording, tracks: Tracks, batch_size: int
-) -> Masks | None:
+def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: int) -> Masks:
     """Let the model draw each frame in its own pose, and keep the mask."""
-    if tracks.sizes is None:
-        return None
+    assert tracks.sizes is not None
     rendering = ReleasedRendering(model)
     spool = MaskSpool()
     keys = np.full(tracks.xy.shape[:2], ABSENT)

@@ -20,7 +20,7 @@ from registry.io.atomic import atomic_write
 from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import DRAWN_ENDINGS, VideoRecording, is_single_image
+from zoo.recordings.recording import VideoRecording, is_single_image, name_of_drawn
 
 FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
 
@@ -110,7 +110,7 @@ def list_croppable(path: Path) -> list[Path]:
 def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
     """Return whether a clip that was found in an input folder is a result of an earlier call."""
     file = _recording_path(clip)
-    is_result = file.stem.endswith(DRAWN_ENDINGS) and file.resolve().parent == out.resolve()
+    is_result = name_of_drawn(file) is not None and file.resolve().parent == out.resolve()
     return is_result and file.resolve() != input_path.resolve()
 
 

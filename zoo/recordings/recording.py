@@ -35,7 +35,8 @@ from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 
-DRAWN_ENDINGS = ("_landmarks", "_masks", "_cutout")  # of the clips that predict itself writes
+TABLE_SUFFIX, MASKS_SUFFIX = "_landmarks.csv", "_masks"  # of what predict writes, after the name
+CUTOUT_SUFFIXES = {"webm": "_cutout.webm", "mov": "_cutout.mov", "png": "_cutout"}  # by format
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
 
@@ -369,6 +370,16 @@ def recording_name(path: Path) -> str:
         if path.is_file() or (path.suffix.lower() in VIDEO_SUFFIXES and not path.is_dir())
         else path.name
     )
+
+
+def name_of_drawn(path: Path) -> str | None:
+    """Return NAME if a path is an overlay ``NAME_landmarks``, or the masks or cut-out of NAME."""
+    if path.stem.endswith("_landmarks"):
+        return path.stem.removesuffix("_landmarks")
+    name = path.name.rpartition("_")[0]
+    is_named_so = path.name.endswith((MASKS_SUFFIX, *CUTOUT_SUFFIXES.values()))
+    # Users' own clips have such names too, but the table is written before the masks.
+    return name if is_named_so and path.with_name(name + TABLE_SUFFIX).exists() else None
 
 
 def video_size(reader: VideoReader) -> tuple[int, int]:

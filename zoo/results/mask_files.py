@@ -7,9 +7,9 @@ from pathlib import Path
 
 from registry.findings import Finding
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import Recording
+from zoo.recordings.recording import CUTOUT_SUFFIXES, MASKS_SUFFIX, Recording
 from zoo.results.clips import save_cutout
-from zoo.results.output_folder import CUTOUT_SUFFIXES, MASKS_SUFFIX, OutputFolder
+from zoo.results.output_folder import OutputFolder
 from zoo.results.png_folder import check_replaceable
 from zoo.results.tracks import Tracks
 

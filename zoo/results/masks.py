@@ -10,8 +10,9 @@ import threading
 import weakref
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from numbers import Integral
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 import cv2
 import numpy as np
@@ -93,6 +94,8 @@ class Masks:
     predicted_frames: Array | None
     _spool: MaskSpool
     _keys: Array  # (T, N), of the spool
+    dtype: ClassVar[np.dtype[np.bool_]] = np.dtype(bool)
+    ndim: ClassVar[int] = 4
 
     def __repr__(self) -> str:
         frames, individuals = self._keys.shape
@@ -105,17 +108,21 @@ class Masks:
         return map(self._read_frame, range(len(self)))
 
     def __getitem__(self, index: Any) -> Array:
-        frames, *others = index if isinstance(index, tuple) else (index,)
+        frames, *others = (index if isinstance(index, tuple) else (index,)) or (Ellipsis,)
         if frames is Ellipsis or frames is None:
             return np.asarray(self[:][index])
-        if not isinstance(frames, slice) and np.ndim(frames) == 0:
+        if isinstance(frames, slice):
+            chosen = np.arange(len(self))[frames]
+            if all(isinstance(each, (Integral, slice)) for each in others):
+                return self._read_frames(chosen, tuple(others))
+            return np.asarray(self._read_frames(chosen)[(slice(None), *others)])
+        if np.ndim(frames) == 0:
             return np.asarray(self._read_frame(operator.index(frames))[tuple(others)])
-        chosen = np.arange(len(self))[frames]
-        masks = np.empty(self._shape_of(chosen), bool)
-        for row, t in enumerate(chosen):
-            masks[row] = self._read_frame(t)
-        rows = slice(None) if isinstance(frames, slice) else np.arange(len(chosen))
-        return np.asarray(masks[(rows, *others)])
+        if np.ndim(frames) > 1 and np.asarray(frames).dtype == bool:
+            return self[(*np.nonzero(np.asarray(frames)), *others)]
+        wanted = np.arange(len(self))[frames]
+        chosen, rows = np.unique(wanted, return_inverse=True)
+        return np.asarray(self._read_frames(chosen)[(rows.reshape(wanted.shape), *others)])
 
     def __array__(self, dtype: Any = None, copy: bool | None = None) -> Array:
         return np.asarray(self[:], dtype)
@@ -134,8 +141,11 @@ class Masks:
 
         Raises:
             FileExistsError: the folder holds other files, or edited ones.
+            ValueError: it has the name of a PNG file.
             OSError: it cannot be written.
         """
+        if Path(folder).suffix.lower() == ".png":
+            raise ValueError(f"'{folder}' would be a folder of PNG files. Leave out its suffix.")
         chosen: Any = range(len(self)) if self.predicted_frames is None else self.predicted_frames
         images = ((t, _to_image(self[t])) for t in map(int, chosen))
         return write_png_folder(Path(folder), self.frames, images, len(chosen))
@@ -146,6 +156,14 @@ class Masks:
             raise ValueError("these frames differ in size. Read one at a time, as masks[t].")
         width, height = sizes[0].tolist()
         return len(frames), self._keys.shape[1], height, width
+
+    def _read_frames(self, frames: Array, part: tuple[Any, ...] = ()) -> Array:
+        """Return the same part of some frames; only one whole frame is held at a time."""
+        count, *shape = self._shape_of(frames)
+        masks = np.empty((count, *np.broadcast_to(False, shape)[part].shape), bool)
+        for row, t in enumerate(frames):
+            masks[row] = self._read_frame(t)[part]
+        return masks
 
     def _read_frame(self, t: int) -> Array:
         width, height = self.sizes[t].tolist()

@@ -19,7 +19,7 @@ from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import DRAWN_ENDINGS, recording_name
+from zoo.recordings.recording import TABLE_SUFFIX, name_of_drawn, recording_name
 from zoo.results.result_record import (
     DIGESTS_SUFFIX,
     PRECISION_SUFFIX,
@@ -32,19 +32,17 @@ from zoo.results.result_record import (
 )
 from zoo.results.tracks import Tracks, to_labels
 
-TABLE_SUFFIX, DOUBTFUL_SUFFIX = "_landmarks.csv", "_doubtful.csv"
+DOUBTFUL_SUFFIX = "_doubtful.csv"
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
 OVERLAY_SUFFIXES = ("_landmarks.mp4", "_landmarks.outdated.mp4", "_landmarks.png")
-MASKS_SUFFIX = "_masks"
-CUTOUT_SUFFIXES = {"webm": "_cutout.webm", "mov": "_cutout.mov", "png": "_cutout"}  # by format
 
 
 def without_overlays(inputs: Sequence[Path], root: Path) -> list[Path]:
     """Leave out the overlays of other inputs, which a repeated ``*.mp4 --out .`` would include."""
     given, kept = set(map(realpath, inputs)), []
     for path in inputs:
-        name = path.stem.rpartition("_")[0]
-        if path.stem.endswith(DRAWN_ENDINGS) and realpath(path.parent) == realpath(root):
+        name = name_of_drawn(path)
+        if name is not None and realpath(path.parent) == realpath(root):
             source = EarlierResult.read(root, name).source
             has_own_result = (root / (path.stem + TABLE_SUFFIX)).exists()
             if source and realpath(source) in given and not has_own_result:

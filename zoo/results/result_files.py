@@ -14,8 +14,8 @@ from registry.io.atomic import rename_with_retry
 from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import write_line
 from zoo.package.writer import staging_folder
-from zoo.recordings.recording import VideoRecording
-from zoo.results.output_folder import MASKS_SUFFIX, TABLE_SUFFIX, OutputFolder
+from zoo.recordings.recording import MASKS_SUFFIX, TABLE_SUFFIX, VideoRecording
+from zoo.results.output_folder import OutputFolder
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.results.tracks import Tracks

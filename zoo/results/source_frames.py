@@ -10,6 +10,7 @@ import numpy as np
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
+from components.data.store.reader import is_prepared
 from registry.type_aliases import Array
 from zoo.recordings.in_memory import ImageList, is_path
 from zoo.recordings.recording import ImageRecording, Recording, VideoRecording, is_single_image
@@ -29,7 +30,7 @@ def open_source(tracks: TracksLike, source: Any = None) -> Recording:
     Raises:
         FileNotFoundError: the recording is unknown or gone.
     """
-    if source is None:
+    if source is None or (is_path(source) and is_prepared(Path(source))):  # that has only crops
         if not has_source(tracks):
             problem = "has been moved or deleted" if tracks.source else "is not known as a file"
             raise FileNotFoundError(

@@ -19,7 +19,7 @@ from components.data.formats.spreadsheet import escape_cell, unescape_cell
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
-from zoo.results.output_folder import TABLE_SUFFIX
+from zoo.recordings.recording import TABLE_SUFFIX
 from zoo.results.tracks import Tracks
 
 SUMMARY_FILE = "predict_summary.tsv"

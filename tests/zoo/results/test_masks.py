@@ -17,7 +17,8 @@ from components.data.formats.frame_names import FrameNames
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
 from zoo.cli.app import main
-from zoo.results.masks import Masks, MaskSpool
+from zoo.recordings.recording import name_of_drawn
+from zoo.results.masks import ABSENT, Masks, MaskSpool
 from zoo.results.result_files import ResultFiles
 
 LENGTH = 12
@@ -74,10 +75,30 @@ def test_a_set_and_its_tracks_have_the_masks_in_pixels_of_the_recording(data, tr
 
 @pytest.mark.parametrize(
     "index",
-    [-1, np.int64(3), (2, 1), np.s_[2:9:3, 0], [4, 1], np.s_[:0], (..., 50), ([1, 2], [1, 0])],
+    [
+        *(-1, np.int64(3), (2, 1), np.s_[2:9:3, 0], [4, 1], np.s_[:0], (..., 50), ([1, 2], [1, 0])),
+        *(
+            (),
+            np.s_[::-5, 1, 70:90, 150],
+            np.s_[:3, [1, 0]],
+            [[4, 4], [1, 0]],
+            np.eye(LENGTH, 2) > 0,
+        ),
+    ],
 )
 def test_masks_are_indexed_like_an_array(tracks, index):
     np.testing.assert_array_equal(tracks.masks[index], np.stack(list(tracks.masks))[index])
+
+
+def test_a_detail_of_all_frames_is_read_without_holding_them(tracks):
+    masks = replace(tracks.masks, _keys=np.full((1000, 2), ABSENT))
+    masks = replace(masks, sizes=np.broadcast_to((200, 120), (1000, 2)))
+    tracemalloc.start()
+    detail = masks[:, 0, 40, 50]
+    peak = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert (detail.shape, detail.dtype) == ((1000,), masks.dtype)
+    assert peak < np.prod(masks.shape) / 20
 
 
 def test_masks_stay_with_their_individuals(tracks, truth):
@@ -116,9 +137,11 @@ def test_a_factorized_model_draws_masks_for_images_of_any_size(model):
         np.asarray(masks)
 
 
-def test_a_model_without_masks_names_the_argument_that_gives_them(root):
+def test_advice_names_arguments(root):
     with pytest.raises(ValueError, match="Add crop=True"):
         zoo.predict("keypointgan-puppets", root / "clip.mp4", masks=True)
+    with pytest.raises(ValueError, match="Leave out `num_individuals`"):
+        zoo.LivePredictor("keypointgan-puppets", num_individuals=2)
 
 
 def test_saved_masks_can_be_prepared_again(tracks, root, truth, tmp_path):
@@ -136,6 +159,16 @@ def test_only_an_unedited_folder_of_masks_is_replaced(tracks, root, tmp_path):
         with pytest.raises(FileExistsError, match="Move it away"):
             tracks.masks.save(target)
     assert (folder / "000003.png").read_bytes() == b"my correction"
+    with pytest.raises(ValueError, match="would be a folder"):
+        tracks.masks.save(tmp_path / "mask.png")
+
+
+def test_only_masks_beside_their_table_are_taken_for_results(tmp_path):
+    (tmp_path / "day.1_landmarks.csv").touch()
+    for name in ("day.1_masks", "day.1_cutout", "day.1_cutout.webm", "day.1_landmarks.mp4"):
+        assert name_of_drawn(tmp_path / name) == "day.1"
+    for name in ("day.1_masks.mp4", "face_masks", "paper_cutout.mov"):
+        assert name_of_drawn(tmp_path / name) is None
 
 
 @pytest.mark.parametrize(("suffix", "decoder"), [(".webm", "libvpx-vp9"), (".mov", "prores")])
@@ -184,8 +217,8 @@ def test_writing_ten_times_the_masks_takes_no_more_memory(tmp_path):
     assert measure_peak(200) < 1.1 * measure_peak(20)
 
 
-def test_a_plot_has_the_frame_its_mask_and_its_points(tracks, truth):
-    ax = tracks.plot(np.int64(9), ax=Figure().subplots())
+def test_a_plot_has_the_frame_its_mask_and_its_points(data, tracks, truth):
+    ax = tracks.plot(np.int64(9), source=data, ax=Figure().subplots())
     image, mask = (each.get_array() for each in ax.images)
     assert iou(image[..., 0] > 174, truth[9, 0]) > 0.9
     assert iou(mask[..., 3] > 0, truth[9].any(axis=0)) > 0.95
