@@ -75,7 +75,7 @@ def crop_recording(
             if note not in reader.left_out.describe():
                 write_line(note)
     else:  # the reader names what it skips only while it is read
-        report_skipped(path, read)
+        report_skipped(path.absolute(), read)  # as the reader has got it
         names = ", ".join(store.finders)
         if options.get("finder", {}).get("type") == DEFAULT_FINDER and DEFAULT_FINDER not in names:
             message = "'{folder}' has crops by {finder}. If it was made offline, delete it."

@@ -124,6 +124,17 @@ def test_a_model_that_crops_by_itself_keeps_masks_of_the_chosen_frames(
     assert zoo.predict(model, root / "clip.mp4", crop=False).xy.shape[1] == 1
 
 
+@pytest.mark.slow
+def test_cropping_a_folder_again_skips_only_the_results(root, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(root / "clip.mp4", "paper_cutout.mp4")
+    command = ["predict", "factorized-puppets", ".", "--finder", "motion", "--masks", "--out", "."]
+    assert main(command) == main(command) == 0
+    assert "paper_cutout.mp4'" not in capsys.readouterr().err
+    tables = [file.name for file in tmp_path.glob("*_landmarks.csv")]
+    assert tables == ["paper_cutout_landmarks.csv"]
+
+
 def test_a_factorized_model_draws_masks_for_images_of_any_size(model):
     image = Puppets(split="test", image_size=64).image(0)
     batch = model.preprocess(image).images
