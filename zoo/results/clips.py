@@ -8,6 +8,7 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
+from components.data.media.video import MAX_PLAYBACK_FPS
 from components.data.media.video_writer import (
     TRANSPARENT_SUFFIXES,
     write_gif,
@@ -25,6 +26,7 @@ from zoo.results.png_folder import write_png_folder
 from zoo.results.source_frames import TracksLike, describe_playback, iter_images, list_predicted
 
 OVERLAY_SUFFIXES = (".mp4", ".gif")
+MAX_DRIFT_FRAMES = 0.5  # of a frame's time from the one that a constant rate gives it
 QUANTIZER = 26  # encodes a third faster than the default, into half the bytes, at over 40 dB
 
 
@@ -50,6 +52,16 @@ def _cut_out(image: Array, masks: Array) -> Array:
     """Return RGBA that is black where it is transparent, so that no viewer shows the background."""
     opaque = np.dstack((image, np.full(image.shape[:2], WHITE, np.uint8)))
     return np.asarray(opaque * masks.any(axis=0)[..., None])
+
+
+def _find_uneven_times(tracks: TracksLike, fps: float) -> Array | None:
+    """Return the frames' times if their rate varies, so that a cut-out lines up with its clip."""
+    if tracks.times is None or (tracks.fps or 0) >= MAX_PLAYBACK_FPS:  # which is slowed down
+        return None
+    times: Array = tracks.times[tracks.predicted]
+    times = times - times[0]
+    is_even = np.abs(times * fps - np.arange(len(times))).max() < MAX_DRIFT_FRAMES
+    return None if is_even else times
 
 
 def _get_suffix(path: Path) -> str:
@@ -86,7 +98,8 @@ def _save(
     elif suffix == ".gif":
         write_gif(path, frames, fps)
     elif suffix in TRANSPARENT_SUFFIXES:
-        write_transparent_video(path, frames, fps, pixel_aspect_ratio=aspect)
+        times = _find_uneven_times(tracks, fps)
+        write_transparent_video(path, frames, fps, pixel_aspect_ratio=aspect, times=times)
     else:
         write_video(path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER)
     return path

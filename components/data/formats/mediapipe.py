@@ -85,7 +85,8 @@ def _find_in_holistic(labels: Labels, is_declared: bool) -> Sequence[str]:
     if len(labels.names) not in HOLISTIC_COUNTS:
         return ()
     if labels.scores is not None:  # only the body has a visibility
-        scored = list(compress(labels.names, np.isfinite(labels.scores).any(axis=0)))
+        has_score = np.asarray(np.isfinite(labels.scores).any(axis=0))
+        scored = list(compress(labels.names, has_score))
         if len(scored) == NUM_BODY:
             return scored
     return labels.names[:NUM_BODY] if is_declared else ()

@@ -74,16 +74,23 @@ def encode_h264(
             output.mux(packet)
 
 
-def encode_rgba(path: Path, frames: Iterable[Frame], fps: float, pixel_aspect_ratio: float) -> None:
+def encode_rgba(
+    path: Path,
+    frames: Iterable[Frame],
+    fps: float,
+    pixel_aspect_ratio: float,
+    times: Iterable[float] | None,
+) -> None:
     """Write frames (H, W, 4) with their alpha channel; see `write_transparent_video`."""
     with av.open(f"file:{path.absolute()}", "w") as output:
         codec = _RGBA_CODECS[path.suffix.lower()]
         stream = _add_video_stream(output, fps, pixel_aspect_ratio, *codec)
+        ticks = _start_clock(stream, times)
         for index, image in enumerate(frames):
             if not index:
                 stream.height, stream.width = image.shape[:2]
             frame = av.VideoFrame.from_ndarray(image, "rgba")
-            frame.pts = index
+            frame.pts = next(ticks)
             output.mux(stream.encode(frame))
         output.mux(stream.encode(None))
 
@@ -108,15 +115,20 @@ def _add_video_stream(
     return stream
 
 
+def _start_clock(stream: Any, times: Iterable[float] | None) -> Iterator[int]:
+    """Give a stream the clock that its frames' times need, and return their timestamps."""
+    if times is None:
+        return itertools.count()
+    stream.codec_context.time_base = Fraction(1, _CLOCK_RATE)
+    rounded = (round(_CLOCK_RATE * time) for time in times)
+    # the muxer refuses two frames at one time
+    return itertools.accumulate(rounded, lambda last, tick: max(tick, last + 1))
+
+
 def _encode_video(
     stream: Any, frames: Iterable[Frame], times: Iterable[float] | None
 ) -> Iterator[Any]:
-    ticks: Iterator[int] = itertools.count()
-    if times is not None:
-        stream.codec_context.time_base = Fraction(1, _CLOCK_RATE)
-        rounded = (round(_CLOCK_RATE * time) for time in times)
-        # the muxer refuses two frames at one time
-        ticks = itertools.accumulate(rounded, lambda last, tick: max(tick, last + 1))
+    ticks = _start_clock(stream, times)
     for index, image in enumerate(frames):
         height, width = (side // 2 * 2 for side in image.shape[:2])
         if not index:

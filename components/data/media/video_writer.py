@@ -74,6 +74,7 @@ def write_transparent_video(
     fps: float,
     *,
     pixel_aspect_ratio: float = 1.0,
+    times: Times | None = None,
 ) -> None:
     """Write frames (H, W, 4) uint8 RGBA as VP9 in a .webm file, or ProRes 4444 in a .mov file.
 
@@ -86,7 +87,7 @@ def write_transparent_video(
     frames = _check_frames(path, frames)
     with atomic_write(path) as temporary:
         try:
-            encode_rgba(temporary, frames, fps, pixel_aspect_ratio)
+            encode_rgba(temporary, frames, fps, pixel_aspect_ratio, times)
         except FFmpegError as error:
             raise OSError(f"cannot write '{path}': {error.strerror}") from error
 

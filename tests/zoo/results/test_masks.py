@@ -194,6 +194,14 @@ def test_a_cutout_is_transparent_around_the_subjects(tracks, truth, tmp_path, su
     np.testing.assert_allclose(frames[0, 40, 40], (*COLOURS[0], 255), atol=12)
 
 
+@pytest.mark.parametrize("suffix", [".webm", ".mov"])
+def test_a_cutout_keeps_a_variable_frame_rate(tracks, tmp_path, suffix):
+    times = np.arange(LENGTH) ** 2 / 100
+    with av.open(replace(tracks, times=times).save_cutout(tmp_path / f"cut{suffix}")) as video:
+        shown = [frame.time for frame in video.decode(video=0)]
+    np.testing.assert_allclose(shown, times, atol=1e-3)
+
+
 @pytest.mark.slow
 def test_the_command_writes_masks_that_follow_a_corrected_identity(data, truth, tmp_path):
     command = ["predict", "factorized-puppets", str(data), "--out", str(tmp_path), "--no-video"]
