@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass, fields
 from pathlib import Path
-from typing import Any, SupportsIndex
+from typing import Any, SupportsIndex, TypeAlias
 
 import yaml
 from mmengine.config import Config
@@ -22,7 +22,7 @@ from registry.config.sections import parse_section
 from registry.findings import Finding
 from registry.type_aliases import PathLike
 
-ConfigRef = PathLike | Mapping[str, Any] | Config
+ConfigRef: TypeAlias = PathLike | Mapping[str, Any] | Config
 _ABSENT = object()
 
 

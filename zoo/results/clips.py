@@ -51,7 +51,8 @@ def save_cutout(recording: Recording, tracks: TracksLike, path: Path) -> Path:
 def _cut_out(image: Array, masks: Array) -> Array:
     """Return RGBA that is black where it is transparent, so that no viewer shows the background."""
     opaque = np.dstack((image, np.full(image.shape[:2], WHITE, np.uint8)))
-    return np.asarray(opaque * masks.any(axis=0)[..., None])
+    is_subject = np.asarray(masks.any(axis=0))
+    return np.asarray(opaque * is_subject[..., None])
 
 
 def _find_uneven_times(tracks: TracksLike, fps: float) -> Array | None:

@@ -115,7 +115,8 @@ class Masks:
             chosen = np.arange(len(self))[frames]
             if all(isinstance(each, (Integral, slice)) for each in others):
                 return self._read_frames(chosen, tuple(others))
-            return np.asarray(self._read_frames(chosen)[(slice(None), *others)])
+            within_frames = (slice(None), *others)
+            return np.asarray(self._read_frames(chosen)[within_frames])
         if np.ndim(frames) == 0:
             return np.asarray(self._read_frame(operator.index(frames))[tuple(others)])
         if np.ndim(frames) > 1 and np.asarray(frames).dtype == bool:

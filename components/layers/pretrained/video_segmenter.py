@@ -6,6 +6,7 @@ Its paper is Ravi et al., SAM 2: Segment Anything in Images and Videos, 2024.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from functools import cache
 from typing import Any
 
@@ -19,6 +20,7 @@ from components.layers.pretrained.transformers_files import (
     loading,
     to_input,
 )
+from registry.runtime.precision import BFLOAT16, list_precisions
 from registry.type_aliases import Array
 
 CPU_SIZE = 448  # pixels; the windows of its attention divide this without padding
@@ -38,7 +40,7 @@ class VideoSegmenter:
     Args:
         source: ``hf:OWNER/REPO[@REVISION]``, or a folder of ``save_pretrained``.
         image_size: side S of its input; by default 1024 on a GPU, and 448 on a CPU.
-        fast: make that 384 on a CPU.
+        fast: make that 384 on a CPU, and compute in bfloat16 if the device is fast at it.
 
     Raises:
         ConfigError: the files are unavailable, or hold no SAM 2.
@@ -59,6 +61,7 @@ class VideoSegmenter:
         if self.model.device.type == "cpu":
             self.model.num_maskmem = min(CPU_MEMORIES, self.model.num_maskmem)
         _cache_position_embeddings(self.model.vision_encoder)
+        self._autocasts = fast and BFLOAT16 in list_precisions(self.model.device)
         self._session: Any = None
 
     def start(self, image: Array, corners: Sequence[Array], points: Sequence[Array]) -> Array:
@@ -95,13 +98,15 @@ class VideoSegmenter:
         """
         session = self._session
         pixels = to_input(image, (self.image_size, self.image_size), self.model.device)
-        logits = self.model(session, frame_idx=step, frame=pixels).pred_masks[0, 0]
+        autocast = torch.autocast(pixels.device.type, torch.bfloat16) if self._autocasts else None
+        with autocast or nullcontext():
+            logits = self.model(session, frame_idx=step, frame=pixels).pred_masks[0, 0]
         # The library keeps all images and results, which a long recording has no room for.
         session.processed_frames.clear()
         session.cache.clear_all()
         forgotten = step - self.model.config.max_object_pointers_in_encoder
         session.output_dict_per_obj[OBJECT]["non_cond_frame_outputs"].pop(forgotten, None)
-        return logits.cpu().numpy()
+        return logits.float().cpu().numpy()
 
 
 def _cache_position_embeddings(encoder: Any) -> None:

@@ -99,7 +99,7 @@ def read_history(
         cfg, "train" if cfg.get("data", {}).get("train") else "prior", overrides, dataset
     )
     command = _evaluate_command(f"hf:{repo_id}" if repo_id else name, config, overrides)
-    common_fields = {
+    common_fields: dict[str, Any] = {
         "library": schema.LIBRARY_VERSION,
         "command": command,
         "date": f"{date:%Y-%m-%d}",
