@@ -66,8 +66,9 @@ class Tracked:
         classes: those of the detector that can be subjects.
         interval: seconds between keyframes.
         max_interval: the same in a recording that would have more than 200.
-        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU. On a CPU it is 448, or
-            384 in a recording so long that it gets ``max_interval``.
+        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU. On a CPU it is 448. A
+            recording so long that it gets ``max_interval`` is followed in bfloat16, or at 384 if
+            the CPU is slow at that.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects

@@ -20,6 +20,7 @@ from components.layers.pretrained.transformers_files import (
     loading,
     to_input,
 )
+from registry.runtime.device import select_device
 from registry.runtime.precision import BFLOAT16, list_precisions
 from registry.type_aliases import Array
 
@@ -40,14 +41,16 @@ class VideoSegmenter:
     Args:
         source: ``hf:OWNER/REPO[@REVISION]``, or a folder of ``save_pretrained``.
         image_size: side S of its input; by default 1024 on a GPU, and 448 on a CPU.
-        fast: make that 384 on a CPU, and compute in bfloat16 if the device is fast at it.
+        fast: compute in bfloat16 if the device is fast at it, or else make that side 384 on a CPU.
 
     Raises:
         ConfigError: the files are unavailable, or hold no SAM 2.
     """
 
     def __init__(self, source: str, image_size: int | None = None, fast: bool = False) -> None:
-        self.image_size = image_size or choose_size(FAST_CPU_SIZE if fast else CPU_SIZE)
+        self._autocasts = fast and BFLOAT16 in list_precisions(select_device())
+        cpu_size = FAST_CPU_SIZE if fast and not self._autocasts else CPU_SIZE
+        self.image_size = image_size or choose_size(cpu_size)
         folder = fetch_model(source, KIND)
         with loading(source, KIND):
             from transformers import Sam2VideoConfig, Sam2VideoModel
@@ -61,7 +64,6 @@ class VideoSegmenter:
         if self.model.device.type == "cpu":
             self.model.num_maskmem = min(CPU_MEMORIES, self.model.num_maskmem)
         _cache_position_embeddings(self.model.vision_encoder)
-        self._autocasts = fast and BFLOAT16 in list_precisions(self.model.device)
         self._session: Any = None
 
     def start(self, image: Array, corners: Sequence[Array], points: Sequence[Array]) -> Array:
