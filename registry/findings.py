@@ -5,6 +5,7 @@ A check returns findings. Code decides by their ``code`` and ``values``, never b
 
 from __future__ import annotations
 
+import inspect
 import json
 import sys
 import warnings
@@ -17,6 +18,9 @@ from typing import Any, Literal, cast
 from registry.advice import reword
 
 Severity = Literal["info", "note", "warning", "error"]
+
+# the library, and those whose decorators stand between its functions
+INNER_PACKAGES = frozenset({"registry", "components", "zoo", "torch", "contextlib"})
 
 _collected: ContextVar[list[Finding] | None] = ContextVar("collected", default=None)
 
@@ -136,6 +140,14 @@ def warn(
 ) -> None:
     """Issue a finding as a Python warning; ``stacklevel`` counts from the caller."""
     warnings.warn(category(finding), stacklevel=stacklevel + 1)
+
+
+def find_user_stacklevel() -> int:
+    """Return the ``stacklevel`` by which the caller's warning names the user's line."""
+    level, frame = 0, inspect.currentframe()
+    while frame and frame.f_globals.get("__name__", "").partition(".")[0] in INNER_PACKAGES:
+        level, frame = level + 1, frame.f_back
+    return level
 
 
 def _to_plain(value: Any) -> Any:

@@ -208,6 +208,9 @@ def describe_supervision(sources: Sequence[str]) -> list[Finding]:
     """Return a finding if crops and masks depend on labels; see ``Subjects.supervision``."""
     message = "crops and masks depend on labels, through {sources}."
     if GIVEN_MASKS not in sources:
-        message += " To do without labels, prepare the set with --finder auto."
+        message += (
+            " To do without labels, use `keypoint-zoo prepare video --finder auto`, or "
+            "`zoo.prepare` with finder='auto'."
+        )
     names = ", ".join(sources)
     return [Finding("supervised_masks", message, "info", sources=names)] if sources else []

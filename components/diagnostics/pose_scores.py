@@ -46,6 +46,8 @@ class PoseScores(NamedTuple):
 class FramePairs:
     """Frames from all over a ``datasets/frames``, on which several models can be scored alike.
 
+    If some clips have sharp masks, the others are skipped.
+
     Args:
         dataset: such a dataset, or one that wraps it.
     """
@@ -55,6 +57,7 @@ class FramePairs:
         clips = [clip for _, clip in frames.clip_ranges()]
         sharp = list(compress(clips, map(has_training_masks, frames.findings())))
         self.has_sharp_masks = bool(sharp)
+        self.num_skipped_clips = len(clips) - len(sharp or clips)
         spans = [
             clip[t : t + PAIR_GAP + 1]
             for clip in sharp or clips

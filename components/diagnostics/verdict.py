@@ -163,9 +163,10 @@ def _judge_pose(
     """Return the words, the values and the warnings for the scores on masks and flow."""
     scores, at_start = PoseScores(), PoseScores()
     what, required = "the subject", MIN_ON_SUBJECT
+    num_skipped = 0
     if is_frames(frames := unwrap_dataset(dataset)):
         pairs = FramePairs(dataset)
-        scores = pairs.score(pipeline)
+        scores, num_skipped = pairs.score(pipeline), pairs.num_skipped_clips
         if start is not None and fits_weights(pipeline, start):
             with use_weights(pipeline, start):
                 at_start = pairs.score(pipeline)
@@ -182,6 +183,9 @@ def _judge_pose(
                 values[f"start_{name}"] = first_share
                 words += f" (before training {{start_{name}:.0%}})"
             lines.append(f"\n  {words}")
+    if lines and num_skipped:
+        skipped = format_count(num_skipped, "clip")
+        lines.append(f"\n  these shares leave out {skipped} whose masks are rough or missing")
 
     warnings = []
     if scores.on_subject is not None and scores.on_subject < required:

@@ -25,6 +25,7 @@ from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.findings import Finding, as_finding, format_line
+from registry.framing import CROP_KEY
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
@@ -159,7 +160,13 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     span = f"from iteration {start} to {settings.iterations}"
     if not start:
         span = f"for {format_count(settings.iterations, 'iteration')}"
-    yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
+    if start and start == settings.iterations:
+        yield (
+            f"{job.work_dir}: the checkpoint is already at iteration {start}, the last, so no step "
+            "is taken. To train on, raise train.iterations in the config or with --cfg-options."
+        )
+    else:
+        yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
     yield f"  log: {job.work_dir / 'log.txt'}"
     if classes := list(describe_mmengine_optimizer(job.cfg)):
@@ -167,7 +174,7 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
     yield from describe_schedule_notes(job)
-    if job.left_out:  # scores that the config asks for: it is not too late to supply their data
+    if job.left_out and not _lacks_test_data(job):  # it is not too late to supply what is missing
         yield from describe_skipped_scores(job)
 
 
@@ -219,13 +226,17 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
 
 def describe_skipped_scores(job: Any) -> list[str]:
     """Return one line for each score that is skipped, with the reason."""
+    if _lacks_test_data(job):
+        reason = job.left_out[0].values["reason"]
+        return [f"the run is not scored, as {reason}. Only scoring needs test data."]
     notes = job.left_out or (
         [] if job.scored else ["no scores: the config has no evaluate section"]
     )
-    lines = [f"left out: {note}" for note in notes]
-    if notes and getattr(notes[0], "code", None) == "no_scores":
-        lines[0] += "; training needs none"
-    return lines
+    return [f"left out: {note}" for note in notes]
+
+
+def _lacks_test_data(job: Any) -> bool:
+    return any(getattr(note, "code", None) == "no_scores" for note in job.left_out)
 
 
 def describe_lr_schedule(settings: Any) -> str:
@@ -292,7 +303,9 @@ def suggest_commands(job: Any) -> list[str]:
     lines, program = ["next:"], shell.program_for(job.cfg)
     statistics = job.work_dir / "usual.json"
     if pipeline.infers:
-        lines.append(f"  {out_of_distribution.predict_command(job.work_dir, statistics, program)}")
+        crops = bool(job.framing.get(CROP_KEY))
+        command = out_of_distribution.predict_command(job.work_dir, statistics, program, crops)
+        lines.append(f"  {command}")
     # beside a pose prior, the decoder only serves to train the detector, and its pictures are poor
     if as_renders(pipeline) is not None and getattr(pipeline, "prior", None) is None:
         usual = out_of_distribution.load_ood_detector(statistics)

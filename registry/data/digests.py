@@ -42,6 +42,9 @@ def check_training_data(datasets: LazyDatasets, work_dir: Path, command: str) ->
     inputs = digest_training_data(datasets, work_dir)
     if (last := work_dir / "last.pth").is_file():
         path = shell.quote(str(last))
-        advice = f"To go on with the new data, give another --work-dir and --resume {path}."
+        advice = (
+            "To train anew, give another --work-dir. To go on from its weights, also give "
+            f"--resume {path}, and raise train.iterations if that run has finished."
+        )
         check_unchanged(work_dir, inputs, advice if command == "train" else "Give another --out.")
     return inputs

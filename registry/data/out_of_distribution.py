@@ -24,7 +24,7 @@ from registry.composition.published import infer_as_published
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
-from registry.findings import Finding, OutOfDistributionWarning, warn
+from registry.findings import Finding, OutOfDistributionWarning, find_user_stacklevel, warn
 from registry.framing import unwrap_dataset
 from registry.io.atomic import write_json
 from registry.runtime import shell
@@ -214,14 +214,17 @@ def load_ood_detector(source: Mapping[str, Any] | Path | None) -> OodDetector | 
 
 
 def predict_command(
-    ref: str | Path, source: Mapping[str, Any] | Path | None, program: str = shell.PROGRAM
+    ref: str | Path,
+    source: Mapping[str, Any] | Path | None,
+    program: str = shell.PROGRAM,
+    crops_by_itself: bool = False,
 ) -> str:
     """Return the command that runs a model on a video.
 
     ``source`` is as for :func:`load_ood_detector`.
     """
     detector = load_ood_detector(source)
-    crop = " --crop" if detector is not None and detector.room else ""
+    crop = " --crop" if detector is not None and detector.room and not crops_by_itself else ""
     return f"{program} predict {shell.quote(os.fspath(ref))} YOUR_VIDEO{crop} --out results/"
 
 
@@ -234,7 +237,7 @@ def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str 
         hint: end of the warning: how to fix it.
     """
     if finding := describe_out_of_distribution(remarks, where, hint):
-        warn(finding, stacklevel=3, category=OutOfDistributionWarning)
+        warn(finding, stacklevel=find_user_stacklevel(), category=OutOfDistributionWarning)
 
 
 def describe_out_of_distribution(remarks: Sequence[str], where: str, hint: str) -> Finding | None:

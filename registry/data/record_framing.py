@@ -14,6 +14,7 @@ from registry.data.loader import LazyDatasets, collate, sample_fixed, to_batch
 from registry.findings import Finding
 from registry.framing import (
     CROP_KEY,
+    CROP_SIZE_KEY,
     SCORED_SPLITS,
     STORED,
     WHITE,
@@ -56,16 +57,22 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
         record |= size
     if cfg.get("data", {}).get(CROP_KEY) and list_finders(dataset)[0]:
         record[CROP_KEY] = True
+        record[CROP_SIZE_KEY] = _find_frame_source(dataset).about["image_size"]
     return record
 
 
 def list_finders(dataset: Any) -> tuple[list[str], list[str]]:
     """Return the subject finders that have cropped a dataset, and what labels they depend on."""
+    source = _find_frame_source(dataset)
+    return getattr(source, "finders", []), getattr(source, "supervision", [])
+
+
+def _find_frame_source(dataset: Any) -> Any:
+    """Return the prepared set or the files that a dataset reads; None for other kinds."""
     frames = unwrap_dataset(dataset)
     if isinstance(frames, DATASETS.get("datasets/self_training")):
-        return list_finders(frames._datasets[0])
-    source = frames.frame_source() if isinstance(frames, DATASETS.get("datasets/frames")) else None
-    return getattr(source, "finders", []), getattr(source, "supervision", [])
+        return _find_frame_source(frames._datasets[0])
+    return frames.frame_source() if isinstance(frames, DATASETS.get("datasets/frames")) else None
 
 
 def match_prior_to_frames(cfg: Mapping[str, Any], datasets: LazyDatasets) -> None:

@@ -5,16 +5,24 @@ from __future__ import annotations
 import os
 import sys
 import threading
+import warnings
 import weakref
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from importlib import import_module
 from pathlib import Path
 from typing import Any, TypeVar
 
 from tqdm import tqdm
 
 from registry.findings import format_line
+
+# The Hub's client imports this later. In a notebook without ipywidgets, its first import warns,
+# although the plain bars that it falls back on serve as well.
+with warnings.catch_warnings():
+    warnings.filterwarnings("ignore", "IProgress not found")
+    import_module("tqdm.auto")
 
 T = TypeVar("T")
 REFRESH_INTERVAL_S = 1.0  # between two updates of a bar on a terminal

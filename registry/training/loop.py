@@ -94,6 +94,9 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             runner.call_hook("before_train")
             runner.call_hook("before_train_epoch")  # all iterations are one epoch, as in mmengine
             runner.model.train()
+            is_finished = self.stop_training or self.iter == self.max_iters
+            if is_finished and job.resume and not (job.work_dir / "last.pth").is_file():
+                job.save(runner, self.iter)  # no step will give this new folder a checkpoint
             if not self.stop_training:
                 self._iterate()
             runner.call_hook("after_train_epoch")

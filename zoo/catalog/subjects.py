@@ -36,7 +36,10 @@ SUBJECT_OF_WORD = {word: name for name, words in SYNONYMS.items() for word in (n
 def parse_subject(word: str) -> str:
     """Return the subject that a word in lower case means; raise ValueError if it means none."""
     if word not in SUBJECT_OF_WORD:
-        raise ValueError(f"no entry has the subject '{word}'. Give one of {', '.join(SYNONYMS)}.")
+        raise ValueError(
+            f"no entry has the subject '{word}'. Give one of {', '.join(SYNONYMS)}. For any other "
+            "subject, train discovery_pose on a clip of it."
+        )
     return SUBJECT_OF_WORD[word]
 
 

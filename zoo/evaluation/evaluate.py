@@ -130,6 +130,11 @@ def score(
             rows = [] if rank else score_without_labels(model, cfg, datasets, start)
         _warn_of_other_framing(model, datasets)
         return rows
+    if reason := datasets.absence("test"):
+        raise ConfigError(
+            f"nothing to evaluate: {reason}. Give test data with --data, or evaluate with "
+            "--without-labels."
+        )
     selection = run.checkpoint.stem if run is not None else name
     cache_dir = None if landmarks is None else Path(landmarks)
     with leave_together():

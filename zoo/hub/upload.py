@@ -66,6 +66,9 @@ class PushResult:
     changed: bool  # whether a commit was made, or would be
     deleted: tuple[str, ...] = ()  # files of the old package that the new one does not have
 
+    def __repr__(self) -> str:
+        return f"PushResult({self.url!r}, visibility={self.visibility!r}, changed={self.changed})"
+
 
 @dataclass(frozen=True, slots=True)
 class _BranchHead:

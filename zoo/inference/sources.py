@@ -97,7 +97,8 @@ def crop_and_open(
     predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
 ) -> list[Recording]:
     """Crop an input into the prepared set ``crops``, and open that."""
-    size = max(as_pair(predictor.preprocess.image_size))  # a prepared set holds squares
+    preprocess = predictor.preprocess
+    size = preprocess.crop_size or max(as_pair(preprocess.image_size))  # a set holds squares
     warn_if_transparent(predictor.model, path, None, "--crop")
     search = predictor.regions, predictor.finder, predictor.subject
     with use_device(str(next(predictor.model.parameters()).device)):

@@ -20,7 +20,7 @@ from components.data.media.resize import Crop, check_crop, fit_image, source_win
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from registry.contract import summarize_fields
 from registry.findings import Finding
-from registry.framing import CROP_KEY, GEOMETRY_KEYS, Framing, summarize
+from registry.framing import CROP_KEY, CROP_SIZE_KEY, GEOMETRY_KEYS, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
 from registry.pickles import opens_old_pickles
 from registry.runtime.progress import write_line
@@ -31,7 +31,7 @@ Images = ImageLike | Iterable[ImageLike]
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
 RANGE_TOLERANCE = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
 MAX_ASPECT_ERROR = 0.05  # a tensor within this share of the expected proportions has them
-RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_KEY)
+RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_KEY, CROP_SIZE_KEY)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -83,6 +83,8 @@ class Preprocess:
         finder: the config of the subject finder that cropped the training frames; None leaves the
             choice to ``detectors/auto``.
         crop_at_inference: whether ``zoo.predict`` runs that finder without being told.
+        crop_size: side in pixels at which the training crops were stored, if known. Those of a
+            prediction get this size too, before they are resized to ``image_size``.
     """
 
     image_size: ImageSize
@@ -97,6 +99,7 @@ class Preprocess:
     finder: Mapping[str, Any] | None = field(default=None, hash=False)
     _warned: set[str] = field(default_factory=set, repr=False, compare=False)
     crop_at_inference: bool = False
+    crop_size: int | None = None
 
     @classmethod
     def from_record(cls, record: Mapping[str, Any]) -> Preprocess | None:

@@ -71,6 +71,7 @@ CONFIG_SCHEMA = {
         "background?": (str, list),
         "finder?": dict,
         "crop_at_inference?": bool,
+        "crop_size?": int,
         "frames": int,
     },
     "keypoints": {
@@ -181,6 +182,7 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
         f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"]
         in FIT_MODES,
         f"crop must be left, top, width and height, the last two 1 ... {MAX_CROP} pixels": crop_ok,
+        f"crop_size is not in 1 ... {MAX_CROP}": 1 <= preprocess.get("crop_size", 1) <= MAX_CROP,
         "frame_size must be [width, height]": len(frame_size) == 2 and min(frame_size) > 0,
         f"padding must be one of {', '.join(PADDINGS)}": preprocess.get("padding", "black")
         in PADDINGS,

@@ -11,6 +11,7 @@ from typing import Any
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
+from registry.framing import CROP_KEY
 from registry.io.folders import claim_file
 from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
@@ -61,7 +62,8 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         folder = run.checkpoint.parent
         title = folder.resolve().name
         summary = _describe_training(run.config)
-        command = predict_command(ref, folder / "usual.json")
+        crops = bool(run.config.get("data", {}).get(CROP_KEY))
+        command = predict_command(ref, folder / "usual.json", crops_by_itself=crops)
         metrics_file = folder / "metrics.json"
         scores = (
             json.loads(metrics_file.read_text(encoding="utf-8")) if metrics_file.is_file() else []
@@ -74,7 +76,8 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         folder = Path()
         title = package.config["name"]
         summary = _describe_training(package.config["training"])
-        command = predict_command(ref, package.config.get("usual"))
+        crops = bool(package.config["preprocess"].get(CROP_KEY))
+        command = predict_command(ref, package.config.get("usual"), crops_by_itself=crops)
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
         images = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
     try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import html
 import io
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
@@ -21,12 +22,15 @@ LIMB_COLOUR = "0.85"
 MARKER_AREA = 18  # square points
 MAX_NAMES = 24  # more would hide the picture
 NAMES_PER_COLUMN = 12
+NUMBERED = re.compile(r"(kp|fg)?\d+")  # the name of a discovered landmark
 PREVIEW_FRAMES = 3
 PREVIEW_INCHES = 3.6  # of each
 NO_IMAGE = " (give `source` to see its image)"
 
 
-def plot_frame(tracks: TracksLike, frame: int | None, source: Any, ax: Any) -> Any:
+def plot_frame(
+    tracks: TracksLike, frame: int | None, source: Any, ax: Any, names: bool | None
+) -> Any:
     """See `Tracks.plot`."""
     t = _choose_frame(tracks, frame)
     ax = _plot_image(tracks, t, source, ax)
@@ -40,7 +44,8 @@ def plot_frame(tracks: TracksLike, frame: int | None, source: Any, ax: Any) -> A
                 ax.plot(*xy[edge].T, color=LIMB_COLOUR, linewidth=1)
         fills = np.column_stack((colours, is_sure))
         ax.scatter(*xy.T, s=MARKER_AREA, facecolors=fills, edgecolors=colours, zorder=3)
-        _write_names(tracks, individual, xy, ax)
+        if names is None or names:
+            _write_names(tracks, individual, xy, ax, writes_all=bool(names))
     return ax
 
 
@@ -49,12 +54,12 @@ def plot_trajectories(tracks: TracksLike, keypoints: Any, source: Any, ax: Any) 
     indices = _find_keypoints(list(tracks.names), keypoints)
     t = _choose_frame(tracks, None)
     ax = _plot_image(tracks, t, source, ax)
-    colours = make_palette(len(tracks.names)) / 255
+    colours = make_palette(len(indices)) / 255  # those of neighbours in `plot_frame` are alike
     style = "-" if tracks.tracked else "."  # unrelated images have no paths
     handles = []
-    for k in indices:
+    for k, colour in zip(indices, colours):
         xy = tracks.xy[tracks.predicted, :, k]
-        lines = ax.plot(xy[..., 0], xy[..., 1], style, color=colours[k], linewidth=1)
+        lines = ax.plot(xy[..., 0], xy[..., 1], style, color=colour, linewidth=1)
         handles += lines[:1]
     if 0 < len(handles) <= MAX_NAMES:
         legend = ax.legend(
@@ -79,7 +84,8 @@ def preview_html(tracks: TracksLike) -> str:
         # not through pyplot, whose figures a notebook would show a second time
         figure = Figure((PREVIEW_INCHES * len(frames), PREVIEW_INCHES), layout="constrained")
         for t, ax in zip(frames, figure.subplots(1, len(frames), squeeze=False)[0]):
-            plot_frame(tracks, t, None, ax).set(xticks=[], yticks=[], xlabel="", ylabel="")
+            plot_frame(tracks, t, None, ax, names=False)
+            ax.set(xticks=[], yticks=[], xlabel="", ylabel="")
         buffer = io.BytesIO()
         figure.savefig(buffer, format="png", bbox_inches="tight")
         data = base64.b64encode(buffer.getvalue()).decode()
@@ -138,14 +144,15 @@ def _plot_image(tracks: TracksLike, t: int, source: Any, ax: Any) -> Any:
     return ax
 
 
-def _write_names(tracks: TracksLike, individual: int, xy: Any, ax: Any) -> None:
-    """Name one of several individuals, or else the keypoints that have more than a number."""
+def _write_names(tracks: TracksLike, individual: int, xy: Any, ax: Any, writes_all: bool) -> None:
+    """Name one of several individuals, or else all keypoints or those with more than a number."""
     present = np.flatnonzero(np.isfinite(xy[:, 0]))
-    labels = {k: tracks.names[k] for k in present if not tracks.names[k].isdecimal()}
+    named = [k for k in present if writes_all or not NUMBERED.fullmatch(tracks.names[k])]
+    labels = {k: tracks.names[k] for k in named}
     if tracks.xy.shape[1] > 1:
         name = tracks.individuals[individual] if tracks.individuals else f"#{individual + 1}"
         labels = dict.fromkeys(present[:1], name)
-    if len(labels) > MAX_NAMES:
+    if len(labels) > MAX_NAMES and not writes_all:
         return
     for k, label in labels.items():
         ax.annotate(

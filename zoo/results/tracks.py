@@ -110,11 +110,20 @@ class Tracks:
         """The index of the frames that were predicted, as in ``tracks.xy[tracks.predicted]``."""
         return slice(None) if self.predicted_frames is None else self.predicted_frames
 
-    def plot(self, frame: int | None = None, *, source: Any = None, ax: Any = None) -> Any:
+    def plot(
+        self,
+        frame: int | None = None,
+        *,
+        names: bool | None = None,
+        source: Any = None,
+        ax: Any = None,
+    ) -> Any:
         """Plot a frame with its landmarks, limbs and masks, and return matplotlib's axes.
 
         Args:
             frame: its number; by default the first that has a point. Unsure points are rings.
+            names: whether to write the names of the keypoints, or of the individuals if there are
+                several. By default, up to 24 are written, but no mere numbers such as ``kp07``.
             source: the video or the images, as ``zoo.predict`` got them. Give it if they were
                 arrays or have been moved; without it, the points then stand on empty axes.
             ax: the axes to draw on; by default those of a new figure.
@@ -124,7 +133,7 @@ class Tracks:
         """
         from zoo.results.plots import plot_frame
 
-        return plot_frame(self, frame, source, ax)
+        return plot_frame(self, frame, source, ax, names)
 
     def plot_trajectories(
         self,
@@ -168,7 +177,10 @@ class Tracks:
         from zoo.results.source_frames import open_source
 
         if self.masks is None:
-            raise ValueError("these tracks have no masks. Give masks=True to zoo.predict.")
+            raise ValueError(
+                "these tracks have no masks. Give masks=True and crop=True to zoo.predict; a "
+                "factorized model needs only the first."
+            )
         return save_cutout(open_source(self, source), self, Path(path))
 
     def save(self, path: str | os.PathLike[str], format: str | None = None) -> None:

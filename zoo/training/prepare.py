@@ -142,7 +142,8 @@ def prepare(
             once; ``auto`` uses no model that has learned from labels.
         masks: a folder with your own masks, a PNG file for each frame.
         regions: a file that lists the regions in which to look, such as arenas.
-        size: side of the stored images, in pixels.
+        size: side of the stored images in pixels; 128 by default for recordings. 224, at which
+            ``discovery_pose`` reads them, gives sharper crops and masks.
         fit: how whole frames are made square: ``stretch``, ``pad`` or ``crop``.
         options: further arguments of the reader, such as ``{"crop_scale": 3}``.
         workers: further processes. A script then needs ``if __name__ == "__main__":``.

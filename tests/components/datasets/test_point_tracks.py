@@ -184,10 +184,14 @@ def test_crops_with_far_lower_scores_than_in_training_get_a_warning(clip, tmp_pa
 @pytest.mark.parametrize("is_cropped", [True, False])
 def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(clip, tmp_path, is_cropped):
     search = {"finder": "motion"} if is_cropped else {"options": {"autocrop": False}}
-    data = zoo.prepare(clip, tmp_path / "set", size=64, **search)
+    data = zoo.prepare(clip, tmp_path / "set", size=48, **search)
     run = zoo.train(config(data), work_dir=tmp_path / "run")
     package = zoo.save(zoo.load(run), tmp_path / "package", name="pose", license="mit")
     model = zoo.load(package)
     assert model.preprocess.crop_at_inference == is_cropped
     expected = zoo.predict(run, clip, crop=is_cropped)
     np.testing.assert_array_equal(zoo.predict(model, clip).xy, expected.xy)
+    assert not any("predict" in line and "--crop" in line for line in run.next_commands)
+    if is_cropped:  # at the size of the set, which is not that of the model
+        assert model.preprocess.image_size != model.preprocess.crop_size == 48
+        np.testing.assert_array_equal(zoo.predict(model, data).xy, expected.xy)

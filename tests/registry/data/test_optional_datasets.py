@@ -6,6 +6,7 @@ import cv2
 import numpy as np
 import pytest
 
+import zoo
 from components.data.media.video_writer import write_video
 from registry import ConfigError, load_config
 from registry.config.sections import Data, parse_section
@@ -68,6 +69,12 @@ def test_without_labels_nothing_is_scored_and_it_is_said(here):
     with pytest.raises(ConfigError) as caught:
         evaluate(run.module.pipeline, run.cfg, "last")
     assert str(caught.value) == f"nothing to evaluate: {NO_TEST}."
+
+
+def test_evaluating_without_labels_names_the_argument_for_that(here):
+    train(load_config("mine.py"), here / "run")
+    with pytest.raises(ConfigError, match=r"no data/video/test .* without_labels=True"):
+        zoo.evaluate(here / "run")
 
 
 def test_without_fit_the_metrics_that_need_it_are_left_out(here):

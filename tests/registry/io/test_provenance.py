@@ -13,6 +13,7 @@ import numpy as np
 import pytest
 import torch
 
+import zoo
 from registry import load_config
 from registry.data.feature_cache import FeatureCache
 from registry.errors import ConfigError
@@ -125,6 +126,21 @@ def test_a_run_does_not_resume_on_changed_labels_but_can_go_on_elsewhere(project
     train(longer, "run", resume="auto")
     assert checkpoint.load("run/last.pth")["iteration"] == 2
     assert not Path("run/metrics.json").exists()
+
+
+def test_a_finished_run_that_resumes_elsewhere_gives_a_whole_run(project, capsys):
+    options = {"image_size": 16, "width": 4, "model.encoder.levels": 1, "num_landmarks": 2}
+    options |= {"data.train.root": "frames", "data.train.annotations": "labels.csv"}
+    options |= {"train.panels_every": 0, "train.measure_images": False}
+    short, longer = (
+        load_config("named_frames", {**options, "train.iterations": n}) for n in (1, 2)
+    )
+    train(short, "run")
+    zoo.train(short, work_dir="other", resume="run/last.pth")
+    assert "no step is taken. To train on, raise train.iterations" in capsys.readouterr().err
+    torch.testing.assert_close(zoo.load("other").state_dict(), zoo.load("run").state_dict())
+    continued = [train(longer, name, resume="auto").module for name in ("run", "other")]
+    torch.testing.assert_close(*(each.state_dict() for each in continued), rtol=0, atol=0)
 
 
 @pytest.mark.promise("The rule for folders")

@@ -160,7 +160,10 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
     assert log[1] == "data.train: 1 clip, 6 frames, stretched from 64 x 48 to 32 x 32"
     assert log[2:4] == ["iterations 0 to 4, 2 items each", "learning rate 0.005"]
     assert "curve in work_dirs/mice/curve.png, every 2 iterations a panel" in log[4]
-    note = "left out: no scores: there is no data/labelled (data.test); training needs none"
+    note = (
+        "the run is not scored, as there is no data/labelled (data.test). Only scoring needs test "
+        "data."
+    )
     assert log[5] == note
     assert [line.split(" ")[0] for line in log[6:8]] == ["[2/4]", "[4/4]"]
     assert log[8].startswith("work_dirs/mice: 4 iterations done, ")
@@ -170,7 +173,6 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
         "training work_dirs/mice for 4 iterations on cpu",
         "  data: 1 clip, 6 frames, stretched from 64 x 48 to 32 x 32",
         "  log: work_dirs/mice/log.txt",
-        note,
     ]
     assert job.summary.count(note) == 1
     assert next(summarize_setup(job, 2)) == "training work_dirs/mice from iteration 2 to 4 on cpu"

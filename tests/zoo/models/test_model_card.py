@@ -242,6 +242,7 @@ def test_origins_are_never_mixed():
 def test_without_results_the_card_says_so():
     text = render(table=evaluation())
     assert "This package stores no scores." in text
+    assert "No number above" not in text
     assert not {"model-index", "metrics"} & set(front(text))
 
 

@@ -103,6 +103,8 @@ def test_a_card_asks_for_crop_only_if_the_model_does_not_crop_by_itself():
     assert "clip.mp4 --crop" in render_usage(config, "mine")
     config["preprocess"]["crop_at_inference"] = True
     assert "--crop" not in render_usage(config, "mine")
+    config["preprocess"]["finder"] = {"type": "detectors/tracked"}
+    assert "downloads DETR and SAM 2" in render_usage(config, "mine")
 
 
 def test_the_card_of_a_snapshot_may_not_be_any_other_file(tmp_path):

@@ -247,6 +247,19 @@ def test_a_plot_has_the_frame_its_mask_and_its_points(data, tracks, truth):
         tracks.plot(12)
 
 
+def test_a_plot_writes_mere_numbers_only_on_request(tracks):
+    single = replace(tracks.individual(0), names=("nose", *tracks.names[1:]))
+    for names, expected in ((None, ["nose"]), (False, []), (True, list(single.names))):
+        ax = single.plot(names=names, ax=Figure().subplots())
+        assert [text.get_text() for text in ax.texts] == expected
+
+
+def test_a_warning_of_unusual_images_names_the_line_of_the_call():
+    with pytest.warns(UserWarning, match="unlike") as caught:
+        zoo.predict("factorized-puppets", np.zeros((64, 64, 3), np.uint8))
+    assert [each.filename for each in caught] == [__file__]
+
+
 def test_trajectories_are_chosen_by_name_or_index(tracks):
     for keypoint in (tracks.names[2], 2, np.array([2])):
         ax = tracks.plot_trajectories(keypoint, ax=Figure().subplots())

@@ -98,9 +98,9 @@ def render_card(
     about = dict.fromkeys(CREDIT_KEYS, "") | find_credits(name, config["training"])
     weights_terms = escape(license_fields.get("license_name") or license)
     weights_terms += ", see `LICENSE`." if license == "other" else "."
-    data_terms = (
-        f" The training data: {escape(about['data_licence'])}" if about["data_licence"] else ""
-    )
+    # the catalogue speaks to whoever trains, and a card to whoever downloads
+    data_licence = re.sub(r"\byour\b", "its author's", about["data_licence"])
+    data_terms = f" The training data: {escape(data_licence)}" if data_licence else ""
     backbone_terms = render_backbone_licences(config)
     sections = [
         f"# {escape(name)}",

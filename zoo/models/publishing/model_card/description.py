@@ -135,7 +135,7 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
         lines.append(f"Fitted on {format_count(count, 'labelled frame')}{untested}.")
     if seed is not None:
         lines.append("One training run; another seed leads to other numbers and other landmarks.")
-    if not any(row["origin"] == "ours" for row in results):
+    if results and not any(row["origin"] == "ours" for row in results):
         lines.append("No number above was measured with these weights.")
     images = config["preprocess"]
     if images.get("crop"):

@@ -60,6 +60,11 @@ USAGE_IMPORTS = {
     ),
     "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",
 }
+FINDER_DOWNLOADS = {
+    "detectors/tracked": "DETR and SAM 2",
+    "detectors/sam2": "DINOv2 and SAM 2",
+    "detectors/features": "DINOv2",
+}
 
 
 def render_usage(config: Mapping[str, Any], reference: str) -> str:
@@ -117,11 +122,13 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
             "`predict` needs `--crop` (`crop=True` in `zoo.predict`), which follows the subject"
         )
         otherwise = "Without that option"
+    networks = FINDER_DOWNLOADS.get(str(config["preprocess"].get("finder", {}).get("type")))
+    downloads = f"To find the subject, it downloads {networks} once. " if networks else ""
     return (
         "This model was trained on square crops around the subject, "
         f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
         f"whole frames, {advice}:\n\n"
         f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4{option} "
         "--out results\n```\n\n"
-        f"{otherwise}, give it such crops:\n\n"
+        f"{downloads}{otherwise}, give it such crops:\n\n"
     )
