@@ -16,7 +16,7 @@ from registry.data.map_style import MapStyleDataset
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
-SPLITS = ("train", "mafl_train", "mafl_test")
+SPLITS = ("train", "mafl_train", "mafl_val", "mafl_test")
 ALIGNED_SIZE = (178, 218)
 
 
@@ -32,7 +32,7 @@ class CelebA(MapStyleDataset):
             `MAFL/testing.txt`.
         split: "train" is CelebA's training set without MAFL's test set and without the last tenth
             of MAFL's training set; "mafl_train" is the rest of MAFL's training set, for fitting
-            regressors; "mafl_test" is MAFL's test set.
+            regressors; "mafl_val" is that last tenth, for tuning; "mafl_test" is MAFL's test set.
         image_size: side of the square images.
         face_box: (left, top, width, height) in a file of 178 x 218 pixels, in place of that centre.
 
@@ -58,7 +58,7 @@ class CelebA(MapStyleDataset):
         self,
         *,
         root: str,
-        split: Literal["train", "mafl_train", "mafl_test"] = "train",
+        split: Literal["train", "mafl_train", "mafl_val", "mafl_test"] = "train",
         image_size: int = 128,
         face_box: tuple[int, int, int, int] | None = None,
     ) -> None:
@@ -66,7 +66,7 @@ class CelebA(MapStyleDataset):
             raise ValueError(
                 f"datasets/celeba: split={split!r} must be one of {', '.join(SPLITS)}."
             )
-        self._is_training_split = split == "train"
+        self._is_training_split = split in ("train", "mafl_train")
         self.root, self.split, self.image_size = Path(root), split, image_size
         check_crop(face_box, ALIGNED_SIZE, "datasets/celeba: face_box")
         self._face_box = face_box
@@ -96,6 +96,8 @@ class CelebA(MapStyleDataset):
         num_train = len(training) * 9 // 10
         if self.split == "mafl_train":
             return training[:num_train]
+        if self.split == "mafl_val":
+            return training[num_train:]
         testing = self._read_lines("MAFL/testing.txt", "MAFL")
         if self.split == "mafl_test":
             return testing

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 from numpy.typing import NDArray
 
@@ -43,6 +45,8 @@ class FlowPairs(MapStyleDataset):
             filled by `keypoint-zoo prepare flow`. A part such as motions/dis_flow also estimates it
             on demand; that one resolves finer motion than "dis".
         stride: side in pixels of the squares over which flow is averaged.
+        moving_share: use only this share of each clip's frames as targets, those that differ most
+            from their source. Landmarks learn little from a subject at rest.
 
     Raises:
         FileNotFoundError: the folder lacks the flow of some or all clips.
@@ -51,6 +55,7 @@ class FlowPairs(MapStyleDataset):
     """
 
     _estimates: OrderedDict[int, NDArray[np.float32]] | None = None
+    _targets: list[tuple[int, int]] | None = None  # clip and frame of each item; None for all
 
     def __init__(
         self,
@@ -59,10 +64,15 @@ class FlowPairs(MapStyleDataset):
         gaps: tuple[int, ...] = (1, 2, 4),
         flow: str | FlowEstimator = "exact",
         stride: int = 1,
+        moving_share: float = 1.0,
     ) -> None:
         self.frame_dataset, self.gaps, self.stride = frame_dataset, tuple(gaps), stride
         if not gaps or min(gaps) < 1:
             raise ValueError(f"datasets/flow_pairs: gaps={gaps} must be 1 or more frames.")
+        if not 0 < moving_share <= 1:
+            raise ValueError(
+                f"datasets/flow_pairs: moving_share={moving_share} must be above 0, and at most 1."
+            )
         if flow == "exact" and not hasattr(frame_dataset, "flow"):
             raise ValueError(
                 f"datasets/flow_pairs: {type(frame_dataset).__name__} does not know its exact "
@@ -95,11 +105,30 @@ class FlowPairs(MapStyleDataset):
         ranges = [range(0), *(frames for _, frames in clips)]
         in_order = all(a.stop == b.start for a, b in pairwise(ranges))
         self._has_keypoints = in_order and ranges[-1].stop == len(frame_dataset)
+        if moving_share < 1:
+            self._targets = [
+                (clip, t)
+                for clip, (_, frames) in enumerate(self.clips)
+                for t in self._select_moving(frames, moving_share)
+            ]
 
     def __len__(self) -> int:
-        return int(self._ends[-1])
+        return int(self._ends[-1]) if self._targets is None else len(self._targets)
+
+    def _select_moving(self, frames: range, share: float) -> list[int]:
+        """Return the positions of those frames of a clip that differ most from their source."""
+        changes = np.zeros(len(frames))
+        for t, number in enumerate(frames):
+            source_t = partner_frame(t, len(frames), min(self.gaps))
+            assert source_t is not None  # shorter clips were left out
+            target = read_rgb(self.frame_dataset, number)
+            changes[t] = cv2.absdiff(target, read_rgb(self.frame_dataset, frames[source_t])).mean()
+        largest_first = np.argsort(-changes, kind="stable")
+        return sorted(largest_first[: math.ceil(share * len(frames))].tolist())
 
     def _locate(self, index: int) -> tuple[int, int]:
+        if self._targets is not None:
+            return self._targets[index]
         clip = int(np.searchsorted(self._ends, index, side="right"))
         return clip, index - int(self._ends[clip]) + len(self.clips[clip][1])
 

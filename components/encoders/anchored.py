@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import replace
 
 import torch
@@ -18,20 +19,23 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/anchored")
 class Anchored(nn.Module):
-    """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that fades to 0.
+    """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that fades.
 
-    Only in training. An untrained detector puts all landmarks in the centre of the image, where
-    they are interchangeable and useless to the decoder; escaping that takes most of a short run,
-    and some landmarks never do. The anchors a_k lie on a sunflower spiral. They do not depend on
-    the image, so the encoder still decides what each landmark tracks.
+    An untrained detector puts all landmarks in the centre of the image, where they are
+    interchangeable and useless to the decoder; escaping that takes most of a short run, and some
+    landmarks never do. The anchors a_k lie on a sunflower spiral. They do not depend on the image,
+    so the encoder still decides what each landmark tracks.
 
     Args:
         encoder: its first K maps are the logits.
         num_landmarks: K.
-        steps: calls in training until the strength reaches 0. A pipeline that encodes source and
+        steps: calls in training until the strength has faded. A pipeline that encodes source and
             driving image separately makes two in each step.
         strength: initial strength, in logits per squared distance; the image is 2 wide.
         radius: of the spiral.
+        final_strength: what remains of it, also after training. This keeps each landmark on its
+            own side of a symmetric subject.
+        anchors: K points (x, y) in place of the spiral.
 
     Shapes:
         as the encoder
@@ -39,6 +43,7 @@ class Anchored(nn.Module):
     """
 
     anchors: Tensor
+    _final_strength = 0.0  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -48,10 +53,19 @@ class Anchored(nn.Module):
         steps: int = 150,
         strength: float = 8.0,
         radius: float = 0.75,
+        final_strength: float = 0.0,
+        anchors: Sequence[tuple[float, float]] | None = None,
     ) -> None:
         super().__init__()
+        if anchors is not None and len(anchors) != num_landmarks:
+            raise ValueError(
+                f"there are {len(anchors)} anchors for {num_landmarks} landmarks. Give one for "
+                "each, or anchors=None."
+            )
+        points = spiral_anchors(num_landmarks, radius) if anchors is None else torch.tensor(anchors)
+        self._final_strength = final_strength
         self.encoder, self.strength = encoder, strength
-        self.register_buffer("anchors", spiral_anchors(num_landmarks, radius), persistent=False)
+        self.register_buffer("anchors", points.float(), persistent=False)
         self.warmup = Warmup(steps)
         self.fills, self.in_channels = encoder.fills, encoder.in_channels
         self.out_channels = encoder.out_channels
@@ -62,9 +76,11 @@ class Anchored(nn.Module):
             raise ValueError(
                 f"its encoder must give {len(self.anchors)} heatmaps. Set num_landmarks."
             )
-        if not self.training:
+        if not (self.training or self._final_strength):
             return encoding
-        strength = self.strength * (1 - self.warmup())
+        strength: Tensor | float = self._final_strength
+        if self.training:
+            strength = strength + (self.strength - strength) * (1 - self.warmup())
         maps = need(encoding, "maps")
         coords = plane(maps.shape[-2], maps.shape[-1], like=maps)
         offsets = to_isotropic(coords - self.anchors[:, None, None], aspect_ratio(maps))

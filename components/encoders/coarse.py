@@ -28,6 +28,7 @@ class Coarse(nn.Module):
         padding_mode: of the convolutions. ``zeros`` tell the network where a pixel lies, which
             helps it to start. With a loss of equivariance alone, it then puts its landmarks at
             fixed places and learns nothing; ``replicate`` prevents that.
+        deep: add four convolutions, with which it sees enough of a body to tell the arms apart.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/4, W/4), features (B, width, H/4, W/4)
@@ -44,9 +45,10 @@ class Coarse(nn.Module):
         num_landmarks: int,
         width: int = 32,
         padding_mode: Literal["zeros", "replicate"] = "zeros",
+        deep: bool = False,
     ) -> None:
         super().__init__()
-        self.net = coarse_features(width)
+        self.net = coarse_features(width, deep)
         self.head = Conv2d(width, num_landmarks, 3, padding=1)
         for layer in self.modules():
             if isinstance(layer, nn.Conv2d):

@@ -115,6 +115,8 @@ class Reconstruction(RenderingPipeline):
             replaces ``encoder``, and gives outputs of the same shapes.
         feature_decoder: in training, also decodes the pretrained features of the driving image from
             its landmarks, for ``losses/feature_reconstruction``; needs ``encoders/feature_head``.
+        prior_rasterizer: draws the landmarks and the prior's poses for ``prior``, or passes on
+            their coordinates. The encoder then gives heatmaps instead of a pose image.
 
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
@@ -122,6 +124,7 @@ class Reconstruction(RenderingPipeline):
 
     # for pickles of earlier releases
     cuts_foreground = False
+    _judges_landmarks = False
 
     def __init__(
         self,
@@ -147,6 +150,7 @@ class Reconstruction(RenderingPipeline):
         fit_encoder: bool = False,
         backbone: Encoder | None = None,
         feature_decoder: Decoder | None = None,
+        prior_rasterizer: Rasterizer | None = None,
     ) -> None:
         super().__init__()
         encoder = on_backbone(encoder, bottleneck, backbone)
@@ -165,6 +169,12 @@ class Reconstruction(RenderingPipeline):
             )
         if image_critic is not None and image_critic.conditional:
             raise ValueError("image_critic sees only images; use one that is not conditional.")
+        redraws_prior = isolate_bottleneck or prior_cycle or prior_image_critic is not None
+        if prior_rasterizer is not None and redraws_prior:
+            raise ValueError(
+                "isolate_bottleneck, prior_cycle and prior_image_critic need the prior's poses as "
+                "the rasterizer draws them. Set prior_rasterizer=None."
+            )
         self.encoder = encoder
         self.bottleneck = bottleneck
         self.rasterizer = rasterizer
@@ -173,6 +183,9 @@ class Reconstruction(RenderingPipeline):
         self.appearance_encoder = appearance_encoder
         self.compositor = compositor
         self.prior = prior
+        if prior_rasterizer is not None:  # a subclass may use this name for itself
+            self.prior_rasterizer = prior_rasterizer
+            self._judges_landmarks = True
         self.prior_image_critic = prior_image_critic
         self.prior_image_history = None
         if prior_image_critic is not None and prior_image_history:
@@ -192,9 +205,7 @@ class Reconstruction(RenderingPipeline):
         self.symmetric_pairs = symmetric_pairs
         self.fit_encoder = fit_encoder or backbone is not None
         self.blank = rasterizer.blank
-        self.uses_prior = (
-            isolate_bottleneck or prior_cycle or prior is not None or prior_image_critic is not None
-        )
+        self.uses_prior = redraws_prior or prior is not None
         # the source's pose is computed only if a component needs it
         self.needs_pose = appearance_encoder is not None and appearance_encoder.needs_pose
         channels = encoder.out_channels
@@ -223,7 +234,7 @@ class Reconstruction(RenderingPipeline):
             yield from (*FEATURE_FIELDS, f"extra.{SOURCE_FEATURES}")
         if self.scene_critic is not None:
             yield "scene_critic"
-        if self.uses_prior:
+        if self.uses_prior and not self._judges_landmarks:
             yield "prior_drawn"
         if self.isolate_bottleneck:
             yield from ("redrawn", "prior_landmarks")
@@ -271,7 +282,11 @@ class Reconstruction(RenderingPipeline):
                 self.scene_critic, second_half, second_half.roll(1, 0), first_half
             )
             outputs["scene_critic"] = scores
-        if self.uses_prior and batch.poses is not None:
+        if self._judges_landmarks and self.prior is not None and batch.poses is not None:
+            draw = self.prior_rasterizer
+            real = draw(Landmarks(xy=batch.poses))
+            outputs["pose_critic"] = self.prior(draw(pose.landmarks), real)
+        elif self.uses_prior and batch.poses is not None:
             outputs |= self._prior_outputs(
                 maps, batch.poses, appearance, driving, source, source_pose
             )
@@ -281,7 +296,9 @@ class Reconstruction(RenderingPipeline):
     def connect_parts(wiring: Wiring) -> None:
         """Offer each part what ``forward`` gives it, so that its sizes can be worked out."""
         image = wiring.image
-        check_reads_pose_image(wiring)
+        judges_landmarks = bool(wiring.argument("prior_rasterizer"))
+        if not judges_landmarks:
+            check_reads_pose_image(wiring)
         needs: Sequence[str] = ()
         if "encoding.features" in wiring.reads("appearance_encoder"):
             needs = () if wiring.argument("appearance_encoder.features") == 0 else FEATURES[:1]
@@ -290,7 +307,8 @@ class Reconstruction(RenderingPipeline):
         encoding, landmarks = connect_detector(wiring, needs)
         drawn, blank = connect_rasterizer(wiring, landmarks)
         pose = Pose(encoding=encoding, landmarks=landmarks, drawn=drawn)
-        if wiring.argument("prior") or wiring.argument("isolate_bottleneck"):
+        has_prior = wiring.argument("prior") or wiring.argument("isolate_bottleneck")
+        if has_prior and not judges_landmarks:
             check_draws_pose_image(wiring, need(encoding, "maps"), drawn, blank)
 
         appearance = None
@@ -311,7 +329,9 @@ class Reconstruction(RenderingPipeline):
         if wiring.argument("feature_decoder"):
             connect_feature_decoder(wiring, "feature_decoder", drawn, encoding)
 
-        connect_critic(wiring, "prior.critic", drawn, "rasterizer")
+        giver = "prior_rasterizer" if judges_landmarks else "rasterizer"
+        judged = wiring.run(giver, landmarks) if judges_landmarks else drawn
+        connect_critic(wiring, "prior.critic", judged, giver)
         connect_critic(wiring, "image_critic", image, "decoder")
         connect_critic(wiring, "prior_image_critic", image, "decoder", image)
         connect_critic(wiring, "scene_critic", drawn, "rasterizer", drawn)

@@ -33,7 +33,9 @@ LATER_COMPONENTS = frozenset(
     """compositors/coarse decoders/coarse decoders/sanchez detectors/auto detectors/features
     detectors/motion detectors/sam2 encoders/coarse encoders/dve encoders/sanchez
     detectors/mask_files detectors/tracked transforms/center_weight datasets/point_tracks
-    pipelines/pose_discovery""".split()  # noqa: SIM905
+    pipelines/pose_discovery decoders/part_colors encoders/part_colors losses/landmark_templates
+    losses/mask_likelihood rasterizers/part_masks transforms/motion_mask transforms/recolor
+    """.split()  # noqa: SIM905
 )
 # Optional attributes that roles have gained after 0.5.0. Users' classes get no default for them,
 # as it would hide a submodule of that name, so read them with getattr and a default.

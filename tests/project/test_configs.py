@@ -227,7 +227,7 @@ def small(path):
     """The config at a small size, as its config.json holds it, with few puppets."""
     names, text = ConfigFile.parse(path).assigned_names(), text_with_bases(path)
     # landmarks that are discovered may be any number; those of a skeleton may not
-    skeleton = {"edges", "skeleton"} & set(names) or "metrics/keypoint_error" in text
+    skeleton = {"edges", "skeleton", "anchors"} & set(names) or "metrics/keypoint_error" in text
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
     if "critics/multiscale_patch" in text and "scales=2" not in text:  # three scales
         numbers = numbers | {"image_size": 96}
@@ -285,7 +285,7 @@ def small(path):
         if node["type"] in ("encoders/thewlis", "encoders/dve"):  # no variable sets their widths
             node["widths"] = [4] * len(node.get("widths", range(5)))
     for loss in cfg["losses"].values():
-        if loss["type"] in VGG and "name" in loss and "width" not in loss:  # a timm model only
+        if "weights" in loss and "name" in loss and "width" not in loss:  # a timm model only
             loss["weights"] = "random"
         elif loss["type"] in VGG:
             loss |= {"weights": "random", "width": 4}

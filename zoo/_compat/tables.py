@@ -41,6 +41,9 @@ _ON_PHOTOS = ("autolink", "dve", "factorized", "imm", "lorenz", "sanchez", "thew
 LATER_ENTRIES = {
     "discovery-pose",
     "factorized-clip",
+    "factorized-gestures",
+    "factorized-mafl",
+    "keypointgan-gestures",
     "named-ensemble-v2",
     *(f"{name}-photos" for name in _ON_PHOTOS),
 }

@@ -7,7 +7,7 @@ from zoo.catalog.entry import Entry
 # subject -> the other words for it, in a search or in the name of an entry
 SYNONYMS = {
     "faces": ("face", "portrait", "portraits"),
-    "people": ("person", "persons", "human", "humans", "body", "bodies"),
+    "people": ("person", "persons", "human", "humans", "body", "bodies", "gestures"),
     "animals": ("animal",),
     "rodents": ("rodent", "mouse", "mice", "rat", "rats"),
     "insects": ("insect", "bee", "bees"),

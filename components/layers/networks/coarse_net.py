@@ -31,8 +31,35 @@ class ContextBlock(nn.Module):
         return x + F.interpolate(self.layers(x), x.shape[-2:])
 
 
-def coarse_features(width: int) -> nn.Sequential:
-    """Return two strided convolutions, a plain one and a :class:`ContextBlock`.
+class DeepContextBlock(nn.Module):
+    """Add context to each pixel, from a U-Net that halves the resolution twice.
+
+    Shapes:
+        (B, width, h, w) -> (B, width, h, w)
+    """
+
+    def __init__(self, width: int) -> None:
+        super().__init__()
+        middle, bottom = 2 * width, 3 * width
+        self.down = nn.Sequential(
+            *conv_norm_relu(width, middle, stride=2), *conv_norm_relu(middle, middle)
+        )
+        self.bottom = nn.Sequential(
+            *conv_norm_relu(middle, bottom, stride=2),
+            *conv_norm_relu(bottom, bottom),
+            *conv_norm_relu(bottom, middle),
+        )
+        self.up = nn.Sequential(*conv_norm_relu(middle, width))
+        self.last = nn.Sequential(*conv_norm_relu(width, width))
+
+    def forward(self, x: Tensor) -> Tensor:
+        halved = self.down(x)
+        halved = halved + F.interpolate(self.bottom(halved), halved.shape[-2:], mode="bilinear")
+        return self.last(x + F.interpolate(self.up(halved), x.shape[-2:], mode="bilinear"))
+
+
+def coarse_features(width: int, deep: bool = False) -> nn.Sequential:
+    """Return two strided convolutions, a plain one and a block for the context.
 
     Shapes:
         (B, 3, H, W) -> (B, width, H/4, W/4)
@@ -42,5 +69,5 @@ def coarse_features(width: int) -> nn.Sequential:
         *conv_norm_relu(3, stem_width, stride=2),
         *conv_norm_relu(stem_width, width, stride=2),
         *conv_norm_relu(width, width),
-        ContextBlock(width),
+        DeepContextBlock(width) if deep else ContextBlock(width),
     )

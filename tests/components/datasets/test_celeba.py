@@ -22,6 +22,7 @@ def test_splits_by_hand(root):
     tested = CelebA(root=root, split="mafl_test")
     assert tested.files == [file(11), file(12)]
     assert not set(tested.files) & {*train.files, *fitted.files}
+    assert CelebA(root=root, split="mafl_val").files == [file(1)]
 
 
 def test_points_by_hand(root):

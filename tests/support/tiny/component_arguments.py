@@ -136,6 +136,8 @@ EXAMPLES = {
     "decoders/spade": dict(num_landmarks=3, appearance_channels=5, width=2),
     "decoders/spade_modules": dict(num_landmarks=3, appearance_channels=5, widths=(8, 6), hidden=4),
     "decoders/coarse": dict(pose_channels=3, appearance_channels=4, width=4),
+    "decoders/part_colors": dict(image_size=32, out_channels=4),
+    "encoders/part_colors": {},
     "compositors/coarse": dict(num_landmarks=3, width=4),
     "encoders/coarse": dict(num_landmarks=3, width=4),
     "decoders/sanchez": dict(num_landmarks=3, appearance_channels=8, width=4, blocks=1),
@@ -222,6 +224,8 @@ EXAMPLES = {
     "losses/flow_strength": {},
     "losses/foreground_mask": {},
     "losses/frame_difference": dict(threshold=0.7),  # random images differ almost everywhere
+    "losses/landmark_templates": dict(num_landmarks=4, name="test_resnet", weights="random"),
+    "losses/mask_likelihood": dict(landmarks=(0, 2)),
     "losses/landmark_features": dict(weights="random", width=4, taps=("conv1_1", "conv2_1")),
     "losses/layers": {},
     "losses/likelihood": dict(milestones=(1, 2)),
@@ -377,6 +381,9 @@ EXAMPLES = {
     "rasterizers/silhouette": dict(map_size=16),
     "rasterizers/edge_graph": dict(num_landmarks=4, image_size=32),
     "rasterizers/gaussian": dict(image_size=32),
+    "rasterizers/part_masks": dict(
+        rasterizer=dict(type="rasterizers/gaussian", image_size=32), num_landmarks=4, width=4
+    ),
     "rasterizers/shares": dict(image_size=32, deviations=(0.2, 0.4)),
     "rasterizers/gaussian_pyramid": dict(image_size=32),
     "rasterizers/limbs": dict(edges=EDGES, image_size=32, tip=0.4),
@@ -393,6 +400,8 @@ EXAMPLES = {
     "transforms/color_jitter": {},
     "transforms/difference_target": {},
     "transforms/center_weight": {},
+    "transforms/motion_mask": {},
+    "transforms/recolor": {},
     "transforms/edge_weight": {},
     "transforms/flip_pair": dict(time=False),  # the example batch has flow
     "transforms/mask_patches": {},

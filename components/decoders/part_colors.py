@@ -1,0 +1,58 @@
+"""Fill each drawn map with its colour."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor
+
+from components.decoders._base import RGB, ImageDecoder
+from components.ops.image.rescale import enlarge
+from registry.contract import Appearance, need
+from registry.image_size import ImageSize, as_pair
+from registry.ports import Port, Ports
+from registry.roles import DECODERS
+
+if TYPE_CHECKING:
+    from registry.testing.example_inputs import Example
+
+MIN_COVER = 1e-3  # a pixel that no map covers must not be divided by 0
+
+
+@DECODERS.register_module("decoders/part_colors")
+class PartColors(ImageDecoder):
+    """Mix the colours of the maps at each pixel; the sum of the maps is its opacity.
+
+    It has no weights, so it cannot learn the looks of the few people in a small dataset by heart.
+    Its images are flat, like those of a poster.
+
+    Args:
+        image_size: side of the image, or (height, width).
+        out_channels: 3, or 4 with the opacity for a compositor.
+
+    Shapes:
+        drawn (B, P, h, w), appearance.codes (B, P, 3) -> (B, 3 or 4, H, W)
+    Range:
+        drawn, codes and output [0, 1]
+    Source: none
+    """
+
+    reads: Ports = (Port("drawn", blank=0, layout="map"), Port("appearance.codes", channels=RGB))
+    fills: Ports = (Port("image", channels="out_channels", stride=1),)
+
+    def __init__(self, *, image_size: ImageSize, out_channels: int = RGB) -> None:
+        super().__init__(out_channels)
+        self.size = as_pair(image_size)
+
+    def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
+        colors = need(appearance, "codes", "encoders/part_colors (model.appearance_encoder)")
+        cover = drawn.sum(dim=1, keepdim=True)
+        image = torch.einsum("bpc,bphw->bchw", colors.to(drawn), drawn) / (cover + MIN_COVER)
+        if self._num_channels > RGB:
+            image = torch.cat((image, cover.clamp_max(1)), dim=1)
+        return enlarge(image, self.size)
+
+    def example(self, make: Example) -> tuple[Any, ...]:
+        drawn = make.uniform(make.landmarks, make.height // 2, make.width // 2)
+        return drawn, Appearance(codes=make.uniform(make.landmarks, RGB))

@@ -1,0 +1,107 @@
+"""Each landmark must lie on a part that looks alike in all images."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.layers.pretrained.frozen_backbone import FrozenBackbone
+from components.ops.grid import at_least_float32, plane
+from components.ops.image.isotropic import aspect_ratio, to_isotropic
+from components.ops.image.rescale import resize
+from components.ops.warp import warp
+from registry.contract import Batch, Outputs, need
+from registry.roles import LOSSES
+
+TEMPLATE_SIZE = 12  # cells along a side
+TEMPLATE_RADIUS = 3.0  # in deviations; a pixel that is farther from all landmarks is background
+TEMPLATE_GAIN = 4.0  # lets the templates learn faster than the networks
+MIN_VARIANCE = 1e-4  # of an image's features
+MIN_POWER = 0.2  # of a position's features, relative to its image; plain areas must stay faint
+PROBE_SIZE = 64  # of the image from which the backbone's channels are counted
+
+
+@LOSSES.register_module("losses/landmark_templates")
+class LandmarkTemplates(nn.Module):
+    """weight * the error of rebuilding pretrained features from one learned patch per landmark.
+
+    Each patch is pasted where its landmark lies, and nearer patches count more. A decoder can read
+    lighting or hair from small shifts of the landmarks, which makes them imprecise. These patches
+    cannot, so the error is least where each landmark lies exactly on its part. This suits subjects
+    that are upright and of one size, such as cropped faces. It respects ``batch.weight``.
+
+    Args:
+        num_landmarks: K.
+        name: a model of timm.
+        weights: ``timm``, ``hf:OWNER/REPO[@REVISION]`` (both download once), a file, or ``random``.
+        layers: its stages, from 0. The errors of their normalized features are summed.
+        deviation: of the Gaussian by which a patch counts; the image is 2 wide.
+        weight: loss weight.
+
+    Shapes:
+        landmarks.xy (B, K, 2), batch.target (B, 3, H, W) in [0, 1] -> scalar
+
+    Raises:
+        ConfigError: the weights are unavailable; random ones are never a fallback.
+    Source: none
+    """
+
+    reads = ("landmarks", "batch.target")
+    fetches_weights = True
+
+    def __init__(
+        self,
+        *,
+        num_landmarks: int,
+        name: str,
+        weights: str,
+        layers: Sequence[int] = (1, 2),
+        deviation: float = 0.2,
+        weight: float = 1.0,
+    ) -> None:
+        super().__init__()
+        self.deviation, self.weight = deviation, weight
+        self.backbone = FrozenBackbone(name, weights, layers)
+        stages = self.backbone(torch.zeros(1, 3, PROBE_SIZE, PROBE_SIZE))
+        # flat, since Muon would take four axes for a kernel
+        self.templates = nn.ParameterList(
+            torch.zeros(num_landmarks, each.shape[1], TEMPLATE_SIZE**2) for each in stages
+        )
+
+    def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
+        xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
+        with torch.no_grad():
+            stages = [_normalize(each) for each in self.backbone(need(batch, "target"))]
+        errors = []
+        for features, templates in zip(stages, self.templates):
+            error = (self._paste(templates, xy, features) - features).square().mean(1, keepdim=True)
+            if batch.weight is not None:
+                error = error * resize(batch.weight, error.shape[-2:])
+            errors.append(error.mean())
+        return self.weight * torch.stack(errors).sum()
+
+    def _paste(self, templates: Tensor, xy: Tensor, like: Tensor) -> Tensor:
+        """Return the features (B, C, h, w) that templates (K, C, S S) give at points (B, K, 2)."""
+        height, width = like.shape[-2:]
+        pixels = plane(height, width, like=xy).flatten(0, 1)
+        offsets = pixels - xy.transpose(0, 1)[:, :, None]  # (K, B, h w, 2)
+        offsets = to_isotropic(offsets, aspect_ratio(like)) / self.deviation
+        logits = -offsets.square().sum(dim=-1) / 2
+        with_background = F.pad(logits, (0, 0, 0, 0, 0, 1), value=-TEMPLATE_RADIUS)
+        shares = with_background.softmax(dim=0)[:-1]
+        patches = TEMPLATE_GAIN * templates.unflatten(2, (TEMPLATE_SIZE, TEMPLATE_SIZE))
+        pasted = warp(patches, offsets / TEMPLATE_RADIUS)  # (K, C, B, h w)
+        mixed = (shares[:, None] * pasted).sum(dim=0)
+        return mixed.transpose(0, 1).unflatten(2, (height, width))
+
+
+def _normalize(features: Tensor) -> Tensor:
+    """Return features (B, C, h, w) without their image's mean, and of similar length everywhere."""
+    features = at_least_float32(features)
+    centred = features - features.mean(dim=(2, 3), keepdim=True)
+    power = centred.square().mean(dim=1, keepdim=True)
+    variance = power.mean(dim=(2, 3), keepdim=True) + MIN_VARIANCE
+    return centred * torch.rsqrt(power + MIN_POWER * variance)

@@ -1,0 +1,81 @@
+"""Send some landmarks to what a mask marks, such as the hands that move."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.ops.backend.transfer import indices
+from components.ops.gaussians import circular, draw_gaussians
+from components.ops.grid import at_least_float32
+from components.ops.image.isotropic import aspect_ratio
+from components.ops.image.rescale import resize
+from registry.contract import Batch, Outputs, need
+from registry.roles import LOSSES
+
+MIN_MASS = 0.01  # a mask whose squares sum to less counts less, since it may be noise
+# Under the logarithms, so that a pixel that no landmark can explain does not dominate.
+MIN_PROBABILITY = 1e-4
+MIN_DRAWN = 5e-3
+
+
+@LOSSES.register_module("losses/mask_likelihood")
+class MaskLikelihood(nn.Module):
+    """weight * mean over the mask's pixels of -log h - log g.
+
+    h is the mean of the chosen landmarks' heatmaps, and g that of Gaussians at their positions. The
+    first term reaches a hand however far it is from its landmark, which a loss on points cannot.
+    The second spreads the landmarks along it. A pixel counts with the square of the mask.
+
+    Args:
+        landmarks: indices of those that should go there; None for all.
+        weight: loss weight.
+        variance: of the Gaussians; the image is 2 wide.
+
+    Shapes:
+        landmarks.prob (B, K, h, w), landmarks.xy (B, K, 2), batch.mask (B, 1, H, W) -> scalar
+
+    Raises:
+        ValueError: ``landmarks`` is empty, or names one that the model lacks.
+    Source: none
+    """
+
+    reads = ("landmarks", "landmarks.prob", "batch.mask")
+
+    def __init__(
+        self,
+        *,
+        landmarks: Sequence[int] | None = None,
+        weight: float = 0.05,
+        variance: float = 0.01,
+    ) -> None:
+        super().__init__()
+        if landmarks is not None and not landmarks:
+            raise ValueError("landmarks is empty. Name at least one, or give None for all.")
+        self.landmarks, self.weight, self.variance = landmarks, weight, variance
+
+    def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
+        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        prob = self._select(need(landmarks, "prob", "a bottleneck that reads maps"))
+        xy = self._select(landmarks.xy)
+        height, width = prob.shape[-2:]
+        mask = need(batch, "mask", "transforms/motion_mask")
+        shares = resize(at_least_float32(mask), (height, width)).square()
+        shares = shares / (shares.sum(dim=(2, 3), keepdim=True) + MIN_MASS)
+
+        heatmap = F.avg_pool2d(prob.mean(dim=1, keepdim=True), 3, stride=1, padding=1)
+        cov = circular(xy, 2 * self.variance, aspect_ratio(prob))
+        drawn = draw_gaussians(xy, cov, height, width, "exponential").mean(dim=1, keepdim=True)
+        log_likelihood = (heatmap + MIN_PROBABILITY).log() + (drawn + MIN_DRAWN).log()
+        return -self.weight * (shares * log_likelihood).sum(dim=(2, 3)).mean()
+
+    def _select(self, values: Tensor) -> Tensor:
+        values = at_least_float32(values)
+        if self.landmarks is None:
+            return values
+        count = values.shape[1]
+        if not all(0 <= index < count for index in self.landmarks):
+            raise ValueError(f"landmarks={tuple(self.landmarks)} must be from 0 to {count - 1}.")
+        return values[:, indices(self.landmarks, values)]

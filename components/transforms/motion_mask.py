@@ -1,0 +1,45 @@
+"""Mark what moves between two frames of a static camera."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from torch import Tensor
+
+from components.ops.image.rescale import enlarge
+from registry.contract import Batch, need
+from registry.roles import TRANSFORMS
+
+MIN_CHANGE = 0.04  # of the brightness; where it stays, the flow has only spread over a plain area
+
+
+@TRANSFORMS.register_module("transforms/motion_mask")
+class MotionMask:
+    """Set ``mask`` to the speed of the optical flow, wherever the two images differ.
+
+    Put this before the transforms that warp or recolour the images, since they change both.
+
+    Args:
+        full_speed: the length of the flow at which the mask is 1; the image is 2 wide.
+
+    Shapes:
+        Batch with flow (B, 2, h, w), seeds (B,) -> Batch with mask (B, 1, H, W) in [0, 1]
+
+    Raises:
+        ValueError: ``full_speed`` is not positive.
+    Source: none
+    """
+
+    fills = ("mask",)
+
+    def __init__(self, *, full_speed: float = 0.2) -> None:
+        if not full_speed > 0:
+            raise ValueError(f"full_speed={full_speed} must be above 0, such as 0.2.")
+        self.full_speed = full_speed
+
+    def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
+        flow = need(batch, "flow", "datasets/flow_pairs (data.train)")
+        difference = (need(batch, "driving") - need(batch, "source")).mean(dim=1, keepdim=True)
+        speed = flow.square().sum(dim=1, keepdim=True).sqrt() / self.full_speed
+        mask = enlarge(speed.clamp_max(1), difference.shape[-2:])
+        return replace(batch, mask=mask * (difference.abs() > MIN_CHANGE))
