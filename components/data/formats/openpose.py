@@ -147,7 +147,10 @@ def rank_models(labels: Labels) -> list[str]:
     models = [model for model, names in MODELS.items() if len(names) == len(labels.names)]
     if len(models) < 2:
         return models
-    first, second = (_measure_lengths(labels.xy, MODELS[model]) for model in models)
+    first, second = (list(_measure_lengths(labels.xy, MODELS[model])) for model in models)
+    limb_length, face_length = second
+    if all(first) and face_length > limb_length:  # no body in that order either
+        return models
     ratios = [new / old for old, new in zip(first, second) if old and new]
     return models[::-1] if ratios and geometric_mean(ratios) < MAX_LENGTH_RATIO else models
 
