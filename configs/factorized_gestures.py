@@ -12,7 +12,7 @@ Differences from the paper:
   sum is the person's mask. The background is inpainted, and the loss compares pixels.
 - The source is two frames away, and the landmarks must move with the optical flow and the warps.
 - The first six landmarks are drawn to what moves, so they find the forearms and the hands.
-For another number of landmarks, give as many anchors, or anchors=None for a spiral.
+For another number of landmarks, at least six, give as many anchors, or anchors=None for a spiral.
 """
 
 image_size = 96
@@ -85,7 +85,7 @@ data = dict(
     ),
     optional=("fit", "test"),
     transforms=[
-        dict(type="transforms/motion_mask"),
+        dict(type="transforms/flow_mask"),
         dict(type="transforms/flip_pair", time=False),
         dict(
             type="transforms/tps_pair",  # apart, or the background could copy a person at rest

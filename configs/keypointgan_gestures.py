@@ -3,7 +3,7 @@
 Paper: Jakab et al., Self-supervised Learning of Interpretable Keypoints from Unlabelled Videos,
 CVPR 2020, with the idea of Lee et al. that landmarks must move with the optical flow.
 Expects data/video, as factorized_gestures.py does, and data/poses, as keypointgan_frames.py does.
-Set `hands` to the numbers of the wrists among the poses' keypoints, from 0.
+If the poses have other names for the wrists, give them, as in hands=LWrist,RWrist.
 Hardware: one CPU core for about six minutes. Nothing is pretrained, and nothing is downloaded.
 Differences from the paper:
 - The encoder is that of factorized_gestures.py. It gives points, not a skeleton image, and seeks
@@ -14,10 +14,10 @@ Differences from the paper:
 - The wrists are drawn to what moves.
 """
 
-image_size = 96
+image_size = 96  # of a square
 keypoint_names = "prior"  # which also sets num_landmarks, and the empty edges and flip_pairs
 num_landmarks = 7
-hands = (1, 2)
+hands = ("left_wrist", "right_wrist")
 width = 32
 
 model = dict(
@@ -77,7 +77,7 @@ data = dict(
     ),
     optional=("test",),
     transforms=[
-        dict(type="transforms/motion_mask"),
+        dict(type="transforms/flow_mask"),
         dict(type="transforms/flip_pair", time=False, flip_pairs=()),
         dict(
             type="transforms/tps_pair",

@@ -238,7 +238,9 @@ class Batch:
         "B J", "1 where ``keypoints`` is annotated and visible.", "a dataset with annotations"
     )
     mask: Tensor | None = tensor(
-        "B 1 H W", "1 = foreground of ``driving``.", "a dataset with foreground masks (data.test)"
+        "B 1 H W",
+        "1 = foreground of ``driving``; in training, also what moves in it.",
+        "a dataset with foreground masks (data.test), or transforms/flow_mask",
     )
     flow: Tensor | None = tensor(
         "B 2 h w",
@@ -638,7 +640,7 @@ class Outputs:
     pose_critic: CriticScores | None = field(
         default=None,
         metadata={
-            "about": "scores of ``pose_image`` against ``prior_drawn``.",
+            "about": "scores of the predicted poses against those of the prior.",
             "by": "a pipeline with a prior, given data.prior",
         },
     )

@@ -66,7 +66,7 @@ class CelebA(MapStyleDataset):
             raise ValueError(
                 f"datasets/celeba: split={split!r} must be one of {', '.join(SPLITS)}."
             )
-        self._is_training_split = split in ("train", "mafl_train")
+        self._is_training_split = split == "train"
         self.root, self.split, self.image_size = Path(root), split, image_size
         check_crop(face_box, ALIGNED_SIZE, "datasets/celeba: face_box")
         self._face_box = face_box

@@ -24,6 +24,7 @@ from components.data.wrapped_frames import read_extra, read_rgb
 from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
+from registry.runtime.progress import track_progress
 
 MAX_KEPT_BYTES = 2**26  # of estimated flow, which a short run would otherwise compute many times
 FLOW_BYTES_PER_PIXEL = 8
@@ -106,9 +107,10 @@ class FlowPairs(MapStyleDataset):
         in_order = all(a.stop == b.start for a, b in pairwise(ranges))
         self._has_keypoints = in_order and ranges[-1].stop == len(frame_dataset)
         if moving_share < 1:
+            measured = track_progress(self.clips, len(self.clips), "measuring motion", "clips")
             self._targets = [
                 (clip, t)
-                for clip, (_, frames) in enumerate(self.clips)
+                for clip, (_, frames) in enumerate(measured)
                 for t in self._select_moving(frames, moving_share)
             ]
 
@@ -142,9 +144,16 @@ class FlowPairs(MapStyleDataset):
         return lru_get(
             self._estimates,
             key,
-            lambda _: downsample_flow(dis_flow(target, source), self.stride),
+            lambda _: downsample_flow(self._compute_flow(target, source), self.stride),
             max(MAX_KEPT_BYTES // size, 1),
         ).copy()
+
+    def _compute_flow(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
+        if not callable(self._flow):
+            return dis_flow(target, source)
+        from components.data.motion.array_flow import estimate_flow  # lazy: this imports torch
+
+        return estimate_flow(self._flow, target, source)
 
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the target's keypoints (J, 2), or None."""
@@ -174,12 +183,8 @@ class FlowPairs(MapStyleDataset):
         )
         if self._cache is not None:
             flow = self._cache.read(clip, t, gap)
-        elif self._flow == "dis":
+        elif self._flow == "dis" or callable(self._flow):
             flow = self._estimate(target, source)
-        elif callable(self._flow):
-            from components.data.motion.array_flow import estimate_flow  # lazy: this imports torch
-
-            flow = downsample_flow(estimate_flow(self._flow, target, source), self.stride)
         else:
             dataset: Any = self.frame_dataset  # has flow(): the constructor checked
             flow = downsample_flow(dataset.flow(target_index, source_index), self.stride)

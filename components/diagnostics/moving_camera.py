@@ -12,6 +12,7 @@ from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
 from components.data.motion.foreground import downscale
 from components.data.store.training_masks import has_training_masks
 from components.training.fit_encoder import is_frames
+from components.transforms.flow_mask import FlowMask
 from registry.data.loader import LazyDatasets, collate, evenly_spaced, to_batch, training_items
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
@@ -60,8 +61,10 @@ def describe_subtraction(module: Any, datasets: LazyDatasets) -> Finding | None:
         f"data.transforms.{i}" for i, each in enumerate(module.transforms) if _subtracts(each)
     ]
     frames = unwrap_dataset(datasets("train"))
-    if not parts or not is_frames(frames):
+    if not is_frames(frames):
         return None
+    if not parts:
+        return _describe_flow_mask(module, frames)
     cure = ""
     if moves_without_masks(frames):
         cure = PREPARE_HINT
@@ -69,6 +72,19 @@ def describe_subtraction(module: Any, datasets: LazyDatasets) -> Finding | None:
         cure = _find_lost_masks(module, datasets)
     message = "the camera moves, so {parts} will take background for the subject. {cure}"
     return Finding("masks_needed", message, parts=", ".join(parts), cure=cure) if cure else None
+
+
+def _describe_flow_mask(module: Any, frames: Any) -> Finding | None:
+    if not any(isinstance(each, FlowMask) for each in module.transforms):
+        return None
+    longest = max((indices for _, indices in frames.clip_ranges()), key=len)
+    if not camera_moves(frames.image, longest):
+        return None
+    message = (
+        "the camera or the crop moves, so transforms/flow_mask will send landmarks to the "
+        "background. Use clips of a static camera with a fixed crop, or train discovery_pose."
+    )
+    return Finding("static_camera_needed", message)
 
 
 def _subtracts(part: Any) -> bool:

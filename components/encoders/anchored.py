@@ -19,7 +19,7 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/anchored")
 class Anchored(nn.Module):
-    """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that fades.
+    """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that can fade.
 
     An untrained detector puts all landmarks in the centre of the image, where they are
     interchangeable and useless to the decoder; escaping that takes most of a short run, and some

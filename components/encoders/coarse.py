@@ -28,7 +28,7 @@ class Coarse(nn.Module):
         padding_mode: of the convolutions. ``zeros`` tell the network where a pixel lies, which
             helps it to start. With a loss of equivariance alone, it then puts its landmarks at
             fixed places and learns nothing; ``replicate`` prevents that.
-        deep: add four convolutions, with which it sees enough of a body to tell the arms apart.
+        deep: gather context with a small U-Net, which sees enough of a body to tell the arms apart.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/4, W/4), features (B, width, H/4, W/4)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 class PartColors(nn.Module):
     """The mean colour of the image under each map of its pose; it has no weights.
 
-    One black pixel is added to each mean, so that an empty map has a colour and a small gradient.
+    One black pixel is added to each mean, so that an empty map has a colour and a finite gradient.
 
     Shapes:
         image (B, 3, H, W), its Pose with drawn (B, P, h, w) -> Encoding with codes (B, P, 3)

@@ -17,7 +17,8 @@ from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
 TEMPLATE_SIZE = 12  # cells along a side
-TEMPLATE_RADIUS = 3.0  # in deviations; a pixel that is farther from all landmarks is background
+TEMPLATE_RADIUS = 3.0  # in deviations
+BACKGROUND_LOGIT = -3.0  # no patch counts much beyond 2.5 deviations
 TEMPLATE_GAIN = 4.0  # lets the templates learn faster than the networks
 MIN_VARIANCE = 1e-4  # of an image's features
 MIN_POWER = 0.2  # of a position's features, relative to its image; plain areas must stay faint
@@ -46,6 +47,7 @@ class LandmarkTemplates(nn.Module):
 
     Raises:
         ConfigError: the weights are unavailable; random ones are never a fallback.
+        ValueError: ``deviation`` is not positive, or the model has another number of landmarks.
     Source: none
     """
 
@@ -63,6 +65,8 @@ class LandmarkTemplates(nn.Module):
         weight: float = 1.0,
     ) -> None:
         super().__init__()
+        if not deviation > 0:
+            raise ValueError(f"deviation={deviation} must be above 0, such as 0.2.")
         self.deviation, self.weight = deviation, weight
         self.backbone = FrozenBackbone(name, weights, layers)
         stages = self.backbone(torch.zeros(1, 3, PROBE_SIZE, PROBE_SIZE))
@@ -73,6 +77,8 @@ class LandmarkTemplates(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
+        if (count := xy.shape[1]) != len(self.templates[0]):
+            raise ValueError(f"the model has {count} landmarks. Set num_landmarks={count}.")
         with torch.no_grad():
             stages = [_normalize(each) for each in self.backbone(need(batch, "target"))]
         errors = []
@@ -90,7 +96,7 @@ class LandmarkTemplates(nn.Module):
         offsets = pixels - xy.transpose(0, 1)[:, :, None]  # (K, B, h w, 2)
         offsets = to_isotropic(offsets, aspect_ratio(like)) / self.deviation
         logits = -offsets.square().sum(dim=-1) / 2
-        with_background = F.pad(logits, (0, 0, 0, 0, 0, 1), value=-TEMPLATE_RADIUS)
+        with_background = F.pad(logits, (0, 0, 0, 0, 0, 1), value=BACKGROUND_LOGIT)
         shares = with_background.softmax(dim=0)[:-1]
         patches = TEMPLATE_GAIN * templates.unflatten(2, (TEMPLATE_SIZE, TEMPLATE_SIZE))
         pasted = warp(patches, offsets / TEMPLATE_RADIUS)  # (K, C, B, h w)

@@ -25,12 +25,14 @@ MIN_DRAWN = 5e-3
 class MaskLikelihood(nn.Module):
     """weight * mean over the mask's pixels of -log h - log g.
 
-    h is the mean of the chosen landmarks' heatmaps, and g that of Gaussians at their positions. The
-    first term reaches a hand however far it is from its landmark, which a loss on points cannot.
-    The second spreads the landmarks along it. A pixel counts with the square of the mask.
+    h is the blurred mean of the chosen landmarks' heatmaps, and g that of Gaussians at their
+    positions. The first term reaches a hand however far it is from its landmark, and the second
+    spreads the landmarks along it. A pixel counts with the square of the mask. Unlike with
+    ``losses/on_moving``, each marked part needs a landmark, so they cannot all take one hand.
 
     Args:
-        landmarks: indices of those that should go there; None for all.
+        landmarks: indices of those that should go there; None for all. A config with
+            ``keypoint_names = "prior"`` may give their names.
         weight: loss weight.
         variance: of the Gaussians; the image is 2 wide.
 
@@ -38,7 +40,8 @@ class MaskLikelihood(nn.Module):
         landmarks.prob (B, K, h, w), landmarks.xy (B, K, 2), batch.mask (B, 1, H, W) -> scalar
 
     Raises:
-        ValueError: ``landmarks`` is empty, or names one that the model lacks.
+        ValueError: ``landmarks`` is empty or names one that the model lacks, or ``variance`` is
+            not positive.
     Source: none
     """
 
@@ -47,13 +50,15 @@ class MaskLikelihood(nn.Module):
     def __init__(
         self,
         *,
-        landmarks: Sequence[int] | None = None,
+        landmarks: Sequence[int | str] | None = None,
         weight: float = 0.05,
         variance: float = 0.01,
     ) -> None:
         super().__init__()
         if landmarks is not None and not landmarks:
             raise ValueError("landmarks is empty. Name at least one, or give None for all.")
+        if not variance > 0:
+            raise ValueError(f"variance={variance} must be above 0, such as 0.01.")
         self.landmarks, self.weight, self.variance = landmarks, weight, variance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -61,7 +66,7 @@ class MaskLikelihood(nn.Module):
         prob = self._select(need(landmarks, "prob", "a bottleneck that reads maps"))
         xy = self._select(landmarks.xy)
         height, width = prob.shape[-2:]
-        mask = need(batch, "mask", "transforms/motion_mask")
+        mask = need(batch, "mask", "transforms/flow_mask")
         shares = resize(at_least_float32(mask), (height, width)).square()
         shares = shares / (shares.sum(dim=(2, 3), keepdim=True) + MIN_MASS)
 
@@ -76,6 +81,6 @@ class MaskLikelihood(nn.Module):
         if self.landmarks is None:
             return values
         count = values.shape[1]
-        if not all(0 <= index < count for index in self.landmarks):
+        if not all(each in range(count) for each in self.landmarks):
             raise ValueError(f"landmarks={tuple(self.landmarks)} must be from 0 to {count - 1}.")
-        return values[:, indices(self.landmarks, values)]
+        return values[:, indices([int(each) for each in self.landmarks], values)]

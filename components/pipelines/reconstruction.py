@@ -116,7 +116,7 @@ class Reconstruction(RenderingPipeline):
         feature_decoder: in training, also decodes the pretrained features of the driving image from
             its landmarks, for ``losses/feature_reconstruction``; needs ``encoders/feature_head``.
         prior_rasterizer: draws the landmarks and the prior's poses for ``prior``, or passes on
-            their coordinates. The encoder then gives heatmaps instead of a pose image.
+            their coordinates. The encoder may then give heatmaps instead of a pose image.
 
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
@@ -170,10 +170,10 @@ class Reconstruction(RenderingPipeline):
         if image_critic is not None and image_critic.conditional:
             raise ValueError("image_critic sees only images; use one that is not conditional.")
         redraws_prior = isolate_bottleneck or prior_cycle or prior_image_critic is not None
-        if prior_rasterizer is not None and redraws_prior:
+        if prior_rasterizer is not None and (redraws_prior or prior is None):
             raise ValueError(
-                "isolate_bottleneck, prior_cycle and prior_image_critic need the prior's poses as "
-                "the rasterizer draws them. Set prior_rasterizer=None."
+                "prior_rasterizer needs a prior, and does not go with isolate_bottleneck, "
+                "prior_cycle or prior_image_critic. Set prior_rasterizer=None."
             )
         self.encoder = encoder
         self.bottleneck = bottleneck

@@ -16,7 +16,11 @@ NETWORK_ARGUMENTS = ("name", "weights")  # choose a backbone
 # Other parts have arguments of these names, which mean something else.
 OWN_ARGUMENTS = {"warps/tps_solved": ("scale",)}
 # A part that gains an argument does not inherit it, or a released swap would give another model.
-LATER_ARGUMENTS = {"rasterizers/edge_graph": ["stride"], "rasterizers/shares": ["stride"]}
+LATER_ARGUMENTS = {
+    "pipelines/reconstruction": ["prior_rasterizer"],
+    "rasterizers/edge_graph": ["stride"],
+    "rasterizers/shares": ["stride"],
+}
 
 
 @dataclass(frozen=True, slots=True)

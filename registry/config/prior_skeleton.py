@@ -7,11 +7,12 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
-from registry.build import build
+from registry.build import build, resolve
 from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.config.edits import Edit
 from registry.errors import ConfigError
+from registry.typecheck import is_shipped
 
 FROM_PRIOR = "prior"
 
@@ -20,8 +21,8 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
     """Write the prior's names and sides into a config, and size its model for them, in place.
 
     Each ``num_landmarks`` that equals the config's variable, and all empty ``edges``, are replaced.
-    So are a transform's empty ``flip_pairs``, if the prior has mirrored its poses. The saved config
-    then builds its model without the poses.
+    So are a transform's empty ``flip_pairs``, if the prior has mirrored its poses. Names among a
+    built-in loss's ``landmarks`` become numbers. The saved config then builds without the poses.
 
     Args:
         cfg: with its options applied.
@@ -32,7 +33,7 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
         it, or if its poses cannot be read, which training reports.
 
     Raises:
-        ConfigError: an option gives another number of landmarks.
+        ConfigError: an option gives another number of landmarks, or a loss an unknown name.
     """
     if cfg.get("keypoint_names") != FROM_PRIOR or not get_node(cfg, "data.prior"):
         return []
@@ -56,6 +57,9 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
         if "edges" in part and not part["edges"]:
             part["edges"] = [list(edge) for edge in prior.edges]
             rows.append(inference("prior_edges", path, pairs=_spell_pairs(names, prior.edges)))
+    for key, loss in (cfg.get("losses") or {}).items():
+        if loss and loss.get("landmarks") and is_shipped(resolve(loss["type"], f"losses.{key}")):
+            loss["landmarks"] = _to_indices(loss["landmarks"], names, f"losses.{key}.landmarks")
     cfg["num_landmarks"] = len(names)
     cfg["keypoint_names"] = names
     cfg["flip_pairs"] = [list(pair) for pair in prior.flip_pairs]
@@ -67,6 +71,16 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
             transform["flip_pairs"] = deepcopy(cfg["flip_pairs"])
     # None of these values binds: a decoder's num_landmarks, for one, follows the drawn channels.
     return [Edit(deepcopy(cfg), {"model.type": cfg["model"]["type"]})]
+
+
+def _to_indices(keypoints: Sequence[int | str], names: list[str], key: str) -> list[int]:
+    for keypoint in keypoints:
+        if isinstance(keypoint, str) and keypoint not in names:
+            raise ConfigError(
+                f"{key}: the poses of data.prior have no keypoint '{keypoint}'. Choose among "
+                f"{', '.join(names)}."
+            )
+    return [names.index(each) if isinstance(each, str) else each for each in keypoints]
 
 
 def _spell_pairs(names: Sequence[str], pairs: Sequence[Sequence[int]]) -> list[str]:

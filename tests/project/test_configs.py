@@ -234,6 +234,7 @@ def small(path):
     if "pipelines/motion_transfer" in text or "/embedding" in text:  # halved again and again
         numbers = numbers | {"image_size": min(128, load_config(path)["image_size"])}
     numbers = numbers | {"context": 2, "num_figures": 4}  # frames before a forecast
+    numbers = numbers | {"hands": (1, 2)}
     if is_part := path.stem.startswith(PARTS_OF_BUNDLED):
         numbers = numbers | {"flip_pairs": ((1, 2),)}
     cfg = load_config(path, {key: value for key, value in numbers.items() if key in names})

@@ -27,6 +27,8 @@ def test_the_likelihood_of_one_pixel_by_hand():
     loss = MaskLikelihood(landmarks=[1], weight=2.0, variance=0.01)
     expected = -2 / 1.01 * (math.log(1 / 64 + 1e-4) + math.log(math.exp(-0.5) + 5e-3))
     assert loss(outputs, marking(3, 4)).item() == pytest.approx(expected, rel=1e-4)
+    faint = Batch(mask=0.1 * marking(3, 4).mask)  # its square is as large as the floor
+    assert loss(outputs, faint).item() == pytest.approx(1.01 * expected / 2, rel=1e-4)
     assert loss(outputs, Batch(mask=torch.zeros(1, 1, 8, 8))) == 0
     with pytest.raises(ValueError, match=r"landmarks=\(2,\) must be from 0 to 1"):
         MaskLikelihood(landmarks=[2])(outputs, marking(3, 4))

@@ -71,6 +71,11 @@ def test_given_anchors_remain_after_training():
     pull = (anchored(image).maps - inner(image).maps)[0, 0]
     # the four pixels lie at +-0.5, so their squared distances are 1, 0, 2 and 1
     torch.testing.assert_close(pull, -3 * torch.tensor([[1.0, 0], [2, 1]]))
+    anchored = Anchored(
+        encoder=inner, num_landmarks=1, anchors=[(0.5, -0.5)], steps=2, final_strength=3
+    )
+    fading = [(anchored(image).maps - inner(image).maps)[0, 0, 0, 0].item() for _ in range(3)]
+    assert fading == pytest.approx([-5.5, -3, -3])
     with pytest.raises(ValueError, match="1 anchors for 2 landmarks"):
         Anchored(encoder=inner, num_landmarks=2, anchors=[(0, 0)])
 
@@ -87,3 +92,14 @@ def test_the_critic_of_a_prior_rasterizer_sees_the_landmarks_and_the_poses():
     assert torch.equal(real, poses)
     with pytest.raises(ConfigError, match="Set prior_rasterizer=None"):
         build(node | {"prior_cycle": True})
+
+
+def test_the_hands_are_found_by_their_names_among_the_poses(tmp_path):
+    names = ["nose", "left_eye", "right_wrist", "left_wrist"]
+    rows = [["file", *(f"{name}_{axis}" for name in names for axis in "xy")]]
+    rows += [[f"{n}.png", *(str(5 + n + 7 * k) for k in range(8))] for n in range(4)]
+    (tmp_path / "poses.csv").write_text("\n".join(map(",".join, rows)))
+    options = {"data.prior.source": tmp_path / "poses.csv", "data.prior.size": (64, 64)}
+    assert load_config("keypointgan_gestures", options)["losses"]["moving"]["landmarks"] == [3, 2]
+    with pytest.raises(ConfigError, match=r"no keypoint 'paw'\. Choose among nose, left_eye"):
+        load_config("keypointgan_gestures", options | {"hands": ["paw"]})

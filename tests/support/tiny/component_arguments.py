@@ -400,7 +400,7 @@ EXAMPLES = {
     "transforms/color_jitter": {},
     "transforms/difference_target": {},
     "transforms/center_weight": {},
-    "transforms/motion_mask": {},
+    "transforms/flow_mask": {},
     "transforms/recolor": {},
     "transforms/edge_weight": {},
     "transforms/flip_pair": dict(time=False),  # the example batch has flow

@@ -16,10 +16,12 @@ from components.datasets.backgrounds import Backgrounds
 from components.datasets.frames import Frames
 from components.diagnostics.moving_camera import describe_subtraction
 from components.losses.frame_difference import FrameDifference
+from components.losses.mask_likelihood import MaskLikelihood
 from components.losses.on_moving import OnMoving
 from components.training.foreground import find_foreground
 from components.transforms.cut_and_paste import CutAndPaste
 from components.transforms.difference_target import DifferenceTarget
+from components.transforms.flow_mask import FlowMask
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs
 from registry.data.loader import LazyDatasets, RunCache, SeededDataset, collate, to_batch
@@ -162,10 +164,10 @@ class Darken:
         return replace(batch, target=batch.target / 2)
 
 
-def warning_of(root, *transforms):
+def warning_of(root, *transforms, loss=OnMoving):
     node = {"type": "datasets/frames", "root": str(root), "image_size": 96}
     datasets = LazyDatasets(parse_section({"data": {"train": node}}, "data"))
-    module = TrainModule(torch.nn.Linear(1, 1), {"near": OnMoving()}, transforms)
+    module = TrainModule(torch.nn.Linear(1, 1), {"near": loss()}, transforms)
     return describe_subtraction(module, datasets)
 
 
@@ -174,6 +176,12 @@ def test_a_moving_camera_without_masks_gets_a_warning_with_its_cure(clip, root, 
     assert "prepare video" in warning_of(clip)
     assert not warning_of(root)
     assert not warning_of(write_frames(tmp_path / "static", shot(pan=0)[0]))
+
+
+def test_a_mask_of_the_flow_asks_for_a_static_camera(clip, tmp_path):
+    assert warning_of(clip, FlowMask(), loss=MaskLikelihood).code == "static_camera_needed"
+    static = write_frames(tmp_path / "static", shot(pan=0)[0])
+    assert not warning_of(static, FlowMask(), loss=MaskLikelihood)
 
 
 def test_code_that_does_not_know_of_masks_cannot_misplace_them(root):

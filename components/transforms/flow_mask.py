@@ -10,11 +10,11 @@ from components.ops.image.rescale import enlarge
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
-MIN_CHANGE = 0.04  # of the brightness; where it stays, the flow has only spread over a plain area
+MIN_CHANGE = 0.04  # of the colour; where it stays, the flow has only spread over a plain area
 
 
-@TRANSFORMS.register_module("transforms/motion_mask")
-class MotionMask:
+@TRANSFORMS.register_module("transforms/flow_mask")
+class FlowMask:
     """Set ``mask`` to the speed of the optical flow, wherever the two images differ.
 
     Put this before the transforms that warp or recolour the images, since they change both.
@@ -39,7 +39,7 @@ class MotionMask:
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         flow = need(batch, "flow", "datasets/flow_pairs (data.train)")
-        difference = (need(batch, "driving") - need(batch, "source")).mean(dim=1, keepdim=True)
+        difference = (need(batch, "driving") - need(batch, "source")).abs().mean(1, keepdim=True)
         speed = flow.square().sum(dim=1, keepdim=True).sqrt() / self.full_speed
         mask = enlarge(speed.clamp_max(1), difference.shape[-2:])
-        return replace(batch, mask=mask * (difference.abs() > MIN_CHANGE))
+        return replace(batch, mask=mask * (difference > MIN_CHANGE))
