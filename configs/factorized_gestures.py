@@ -62,7 +62,7 @@ data = dict(
         type="datasets/flow_pairs",
         frame_dataset=dict(type="datasets/frames", root="data/video", image_size=image_size),
         gaps=(2,),
-        flow="dis",
+        flow=dict(type="motions/dis_flow"),
         stride=4,
         moving_share=0.5,
     ),

@@ -170,10 +170,10 @@ class Reconstruction(RenderingPipeline):
         if image_critic is not None and image_critic.conditional:
             raise ValueError("image_critic sees only images; use one that is not conditional.")
         redraws_prior = isolate_bottleneck or prior_cycle or prior_image_critic is not None
-        if prior_rasterizer is not None and (redraws_prior or prior is None):
+        if prior_rasterizer is not None and redraws_prior:
             raise ValueError(
-                "prior_rasterizer needs a prior, and does not go with isolate_bottleneck, "
-                "prior_cycle or prior_image_critic. Set prior_rasterizer=None."
+                "isolate_bottleneck, prior_cycle and prior_image_critic need the prior's poses as "
+                "the rasterizer draws them. Set prior_rasterizer=None."
             )
         self.encoder = encoder
         self.bottleneck = bottleneck

@@ -90,6 +90,7 @@ def test_the_critic_of_a_prior_rasterizer_sees_the_landmarks_and_the_poses():
     judged, real = (each.reshape(2, 7, 2) for each in seen)
     assert torch.equal(judged, outputs.landmarks.xy)
     assert torch.equal(real, poses)
+    assert build(node | {"prior": None}).prior is None  # as a package has it
     with pytest.raises(ConfigError, match="Set prior_rasterizer=None"):
         build(node | {"prior_cycle": True})
 
