@@ -80,7 +80,7 @@ INFERENCE_FIELDS = {
 
 
 @PIPELINES.register_module("pipelines/reconstruction")
-@fills_old_pickles(feature_decoder=None)
+@fills_old_pickles(feature_decoder=None, prior_rasterizer=None)
 class Reconstruction(RenderingPipeline):
     """encoder -> bottleneck -> rasterizer -> decoder, with the appearance from another image.
 

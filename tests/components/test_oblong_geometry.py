@@ -28,6 +28,7 @@ KEEP_SPOTS = {
     "transforms/appearance_pair": dict(hue=0.0, saturation=0.0),
     "transforms/color_jitter": dict(hue=0.0, saturation=0.0),
     "transforms/lighting": dict(blur=1.0),
+    "transforms/recolor": dict(strength=0.0),
     "transforms/cut_and_paste": dict(paste=0.0),
     "transforms/paste_neighbour": dict(distance=(3.0, 3.0)),
 }
@@ -45,6 +46,7 @@ def transform(name, **arguments):
         **dict.fromkeys(("scene", "source_scene"), torch.zeros_like(images)),
         keypoints=normalize(POINTS).expand(COUNT, -1, -1),
         visible=torch.ones(COUNT, 3),
+        flow=torch.zeros_like(images[:, :2]) if name == "transforms/flow_mask" else None,
         states=torch.full((COUNT, 12, 3, 6), 0.5),
         extra={"label": SEEDS, "map": images, "word": list("abcdef")},
     )

@@ -120,10 +120,12 @@ class Masks:
         if np.ndim(frames) == 0:
             return np.asarray(self._read_frame(operator.index(frames))[tuple(others)])
         if np.ndim(frames) > 1 and np.asarray(frames).dtype == bool:
-            return self[(*np.nonzero(np.asarray(frames)), *others)]
+            positions = (*np.nonzero(np.asarray(frames)), *others)
+            return self[positions]
         wanted = np.arange(len(self))[frames]
         chosen, rows = np.unique(wanted, return_inverse=True)
-        return np.asarray(self._read_frames(chosen)[(rows.reshape(wanted.shape), *others)])
+        among_chosen = (rows.reshape(wanted.shape), *others)
+        return np.asarray(self._read_frames(chosen)[among_chosen])
 
     def __array__(self, dtype: Any = None, copy: bool | None = None) -> Array:
         return np.asarray(self[:], dtype)

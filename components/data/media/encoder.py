@@ -88,7 +88,7 @@ def encode_rgba(
         ticks = _start_clock(stream, times)
         for index, image in enumerate(frames):
             if not index:
-                stream.height, stream.width = image.shape[:2]
+                stream.codec_context.height, stream.codec_context.width = image.shape[:2]
             frame = av.VideoFrame.from_ndarray(image, "rgba")
             frame.pts = next(ticks)
             output.mux(stream.encode(frame))

@@ -320,10 +320,10 @@ def test_the_best_frame_is_where_motion_starts(folder, command):
 def test_an_interrupted_run_leaves_nothing(folder, command, monkeypatch):
     import components.pipelines.motion_transfer as module
 
-    plain = module.MotionTransfer.animator
+    plain = module.MotionTransfer.renderer
 
-    def stops(self, *stills, adapt_scale=False):
-        move, calls = plain(self, *stills), []
+    def stops(*args, **kwargs):
+        move, calls = plain(*args, **kwargs), []
 
         def once(frames):
             calls.append(0)
@@ -333,7 +333,7 @@ def test_an_interrupted_run_leaves_nothing(folder, command, monkeypatch):
 
         return once
 
-    monkeypatch.setattr(module.MotionTransfer, "animator", stops)
+    monkeypatch.setattr(module.MotionTransfer, "renderer", stops)
     before = sorted(folder.rglob("*"))
     Path("old.mp4").write_bytes(b"old")
     for out in ("old.mp4", "new.gif"):
