@@ -84,7 +84,9 @@ train = dict(
     checkpoint_every=1000,
 )
 evaluate = dict(
-    metrics=dict(mafl=dict(type="metrics/regression", normaliser="eyes", origin="corner")),
+    metrics=dict(
+        mafl=dict(type="metrics/regression", normaliser="eyes", origin="corner", eyes=(0, 1))
+    ),
     crop="gt",
 )
 del faces, resnet, spline

@@ -12,10 +12,10 @@ from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
 from components.data.motion.foreground import downscale
 from components.data.store.training_masks import has_training_masks
 from components.training.fit_encoder import is_frames
-from components.transforms.flow_mask import FlowMask
 from registry.data.loader import LazyDatasets, collate, evenly_spaced, to_batch, training_items
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
+from registry.roles import TRANSFORMS
 from registry.type_aliases import Array
 
 NUM_CAMERA_FRAMES = 7
@@ -75,7 +75,8 @@ def describe_subtraction(module: Any, datasets: LazyDatasets) -> Finding | None:
 
 
 def _describe_flow_mask(module: Any, frames: Any) -> Finding | None:
-    if not any(isinstance(each, FlowMask) for each in module.transforms):
+    flow_mask = TRANSFORMS.get("transforms/flow_mask")
+    if not any(isinstance(each, flow_mask) for each in module.transforms):
         return None
     longest = max((indices for _, indices in frames.clip_ranges()), key=len)
     if not camera_moves(frames.image, longest):

@@ -114,7 +114,7 @@ def with_suggestions(
             write_status(f"{paths[0]} does not fit; trying other parts as {path} ...")
             tried = try_alternatives(cfg, path, image_size)
             replaced = former.get(path, "")
-            if names := _suggest(tried, replaced):
+            if names := _suggest(tried, replaced, path.rpartition(".")[2]):
                 sentences.append(f"These fit as {path}: {', '.join(names)}.")
             elif replaced:
                 sentences.append(f"No other part replaces {replaced} by its name alone.")
@@ -122,12 +122,13 @@ def with_suggestions(
     return ConfigError(" ".join(sentences))
 
 
-def _suggest(alternatives: Iterable[Alternative], replaced: str) -> list[str]:
+def _suggest(alternatives: Iterable[Alternative], replaced: str, slot: str) -> list[str]:
     """Return the first parts that fit a slot; if none does, those that lack only an argument."""
     fitting = []
     incomplete = []
     for each in alternatives:
-        if each.needs and each.name != replaced:
+        is_wrapper = slot in each.needs  # it leaves the choice of the part open
+        if each.needs and each.name != replaced and not is_wrapper:
             incomplete.append(each.describe())
         elif not each.needs and not each.problem:
             fitting.append(each.name)

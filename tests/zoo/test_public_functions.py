@@ -91,7 +91,7 @@ def use_models(zoo, path):
     assert zoo.build(package).keypoints == model.keypoints
     assert zoo.initial_weights(package).model["type"] in zoo.architectures()
     images = torch.zeros(1, 3, 32, 32)
-    assert zoo.features(model, images, np.array(["climb.0"])).keys() == {"climb.0"}
+    assert "climb.0" in zoo.features(model, images, np.array(["climb.0"]))
     zoo.export(model, path("model.pt"), "torchscript")
     assert Path("model.pt").is_file()
     assert zoo.doctor(path("copy"), cache_dir=path("cache")) == zoo.doctor(

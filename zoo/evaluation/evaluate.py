@@ -41,6 +41,8 @@ Config = str | Path | Mapping[str, Any]
 KEYPOINT_METRICS = ("metrics/regression", "metrics/keypoint_error")
 # configs with these words in their name use data that no paper has
 NON_PAPER_DATA = (
+    "gestures",
+    "mafl",
     "discovery_pose",
     "photos",
     "bees",
