@@ -97,7 +97,7 @@ def use_models(zoo, path):
     assert zoo.doctor(path("copy"), cache_dir=path("cache")) == zoo.doctor(
         "copy", cache_dir="cache"
     )
-    Path("index.json").write_text(json.dumps({"format_version": 1, "entries": []}))
+    Path("index.json").write_text(json.dumps({"format_version": 1, "entries": {}}))
     zoo.register_index(path("index.json"))
     assert zoo.names(np.str_("fomm-puppets")) == ["fomm-puppets"]
     assert zoo.list(cached=np.True_) == zoo.list(cached=True)

@@ -96,7 +96,7 @@ def plan_push(
     check_publishable(package)
     content = address_card(_read_files(package), repo_id)
     files, _ = _diff_files(content, _BranchHead(repo_id, None, None))
-    visibility = "public" if private is False else "private"
+    visibility = "private" if private is None or private else "public"
     return PushResult(repo_id, "", f"{constants.ENDPOINT}/{repo_id}", files, visibility, True)
 
 
@@ -149,7 +149,7 @@ def push(
             f"Tag '{tag}' of {repo_id} already exists, at {tagged_commit[:8]}. Nothing was "
             "published. Choose another tag."
         )
-    is_private = head.private if head.commit else private is not False
+    is_private = head.private if head.commit else private is None or bool(private)
     visibility = "private" if is_private else "public"
     if announce is not None:
         announce(
