@@ -199,7 +199,7 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
     pipeline, settings, work_dir = job.module.pipeline, job.settings, job.work_dir
     num_parameters = sum(p.numel() for p in pipeline.parameters() if p.requires_grad)
     device_name = describe_device(pipeline)
-    yield (  # `publish` reads the hardware from this line
+    yield (
         f"{work_dir}: {num_parameters / 1e6:.2f} M trained parameters on {device_name}, "
         f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, "
         f"{describe_peak_memory()} so far"

@@ -44,6 +44,9 @@ def needs_crops(
                 f"'{source}' is cropped already. Give the recording itself, or leave out --finder "
                 "and --subject."
             )
+    if crop is False:
+        message = "--no-crop has no effect, since a finder or a subject was given."
+        write_line(Finding("crop_implied", message))
     return True
 
 

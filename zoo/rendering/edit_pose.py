@@ -104,7 +104,7 @@ class Editor:
             background = self._drawing.background
             fps = DrivingVideo(Path(path), background).fps
             finder = preprocess.finder
-            if finder == {"type": MOTION_FINDER}:  # the default one also serves pictures
+            if finder == {"type": MOTION_FINDER}:  # it finds nothing in a single picture
                 finder = None
             search = crop_scale, background, finder, self._subject, MAX_FRAMES
             self._windows[path] = SubjectWindows(Path(path), fps, *search)
