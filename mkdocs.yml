@@ -62,6 +62,7 @@ nav:
       - Train a published method: guides/training.md
       - Evaluation: guides/evaluation.md
       - Components and plugins: guides/components.md
+      - Your own training loop: guides/own-loop.md
       - Coming from mmpose: guides/mmpose.md
       - GPUs and clusters: guides/distributed.md
       - Models and the Hub: guides/publishing.md
