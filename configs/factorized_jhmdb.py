@@ -10,7 +10,7 @@ features of 3,000 frames take 10 minutes, and the training 12 more.
 Differences from the paper:
 - The pose encoder is a small head on frozen DINOv2 features, not a U-Net on the pixels. Its
   landmarks start at clusters of the foreground's features, and learn at a tenth of the rate. This
-  start gives most of its accuracy: see docs/results/papers.md.
+  start gives all of its accuracy: on JHMDB, training did not lower the error.
 - Colours are not jittered, since each jittered image would need features of its own.
 - The background network corrects the masked source instead of drawing it anew, the mask starts at a
   quarter instead of a half, and the foreground's colours are bounded.

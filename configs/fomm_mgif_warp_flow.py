@@ -5,7 +5,7 @@ and neither code nor settings are published. The model is that of fomm_mgif_warp
 to 8 frames from their targets, and flow is estimated by dense inverse search. Without the loss, on
 the same pairs:
 --cfg-options losses.flow.weight=0.0
-Expects data/mgif: keypoint-zoo prepare mgif --raw DIR. docs/results/papers.md has the outcome.
+Expects data/mgif: keypoint-zoo prepare mgif --raw DIR. In so short a run, the loss gains nothing.
 Hardware: about two minutes on one CPU core with bfloat16.
 """
 

@@ -61,7 +61,7 @@ CURRENT_PAGES = [page for page in PAGES if page.name != "CHANGELOG.md"]  # it ha
 BLOCK = re.compile(r"(?:<!-- not run: (.+?) -->\n)?```(\w*)\n(.*?)^```$", re.M | re.S)
 CONFIGS = {path.stem for path in (ROOT / "configs").glob("*.py")}
 WRITTEN = {  # files that a page says its commands write
-    "README.md": ["results/clip_landmarks.mp4", "results/clip_landmarks.csv"],
+    "README.md": ["mouse.csv"],
     "docs/guides/training.md": [
         *(  # also what reference/file-formats.md says of a run folder
             f"work_dirs/keypointgan_puppets/{name}"
@@ -76,7 +76,7 @@ WRITTEN = {  # files that a page says its commands write
     "docs/guides/own-video.md": [
         *(f"work_dirs/mine/{name}" for name in ("curve.png", "training_frames.gif")),
         *(f"results/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
-        *("scores.json", "work_dirs/named/training.png"),
+        "scores.json",
     ],
     "docs/guides/animation.md": ["moved.mp4", "edited.png", "swapped.png"],
     "docs/guides/keypoints-from-labels.md": [

@@ -4,17 +4,18 @@ A hand-written page asks for a table of scores with one of these comments. All f
 next ``<!-- end -->`` is replaced.
 
     <!-- scores: BENCHMARK ... -->            a column for each benchmark, and a row for each model
-    <!-- headline: ENTRY:BENCHMARK ... -->    a line for each score, with its strongest baseline
+    <!-- headline: ENTRY:BENCHMARK ... -->    a row for each score, with its start and best baseline
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 
 from markdown_blocks import markdown, table, wrap
 
-from zoo.catalog import overview
+from zoo.catalog import overview, recommended
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_methods
 from zoo.catalog.method import KINDS
@@ -22,15 +23,22 @@ from zoo.catalog.scores import Score, describe_runs
 
 REQUEST = re.compile(r"(<!-- (scores|headline): (.+?) -->\n).*?(?=<!-- end -->)", re.DOTALL)
 TUNED = "tuned on the test data"
+DESIGNS = {"paper": "a paper's design", "small": "a paper's design, made small"}  # by kind
+OWN_DESIGN = "our design"
 
 
 def config_tables(entries: Sequence[Entry], heading: str = "##") -> Iterator[str]:
-    """Yield the blocks that list the configs of each method by their kind."""
+    """Yield the blocks that list the config for each job, and then those of each method."""
     yield wrap(
         "Train a config with `keypoint-zoo train NAME`. Its docstring gives its paper, its data, "
         "and the score that the paper reports. The zoo's entry for its weights has the same name, "
         "with hyphens."
     )
+    jobs = [(f"`{name}`", job) for name, job in recommended.RECOMMENDED_CONFIGS.items()]
+    yield table(("config to start with", "job"), jobs)
+    yield recommended.NAMING
+    yield table(("word", "meaning"), recommended.SUFFIXES.items())
+    yield wrap(f"{recommended.OTHER_SUFFIXES} The tables below have all configs, with their kind:")
     yield table(("kind", "meaning"), KINDS.items())
     for method in all_methods().values():
         members = [entry for entry in entries if entry.method == method.name]
@@ -71,19 +79,24 @@ def _score_table(benchmarks: Sequence[str], entries: Sequence[Entry]) -> str:
         for score in entry.scores:
             if score["benchmark"] in benchmarks:
                 rows.setdefault(_label(entry, score), {})[score["benchmark"]] = score
-    columns = [[row[name] for row in rows.values() if name in row] for name in benchmarks]
-    titles = [_with_direction(column[0]["title"], column[0]) for column in columns]
     rows = dict(sorted(rows.items(), key=lambda item: _rank(item[1], benchmarks[0])))
 
-    cells = {label: [_cell(row.get(name)) for name in benchmarks] for label, row in rows.items()}
-    for index, column in enumerate(columns):
-        for name, value in (pair for score in column for pair in score["baselines"].items()):
-            cells.setdefault(f"baseline: {name}", [""] * len(columns))[index] = str(value)
-    tuned = {label: _describe_tuning(list(row.values())) for label, row in rows.items()}
-    if any(tuned.values()):
-        titles.append(TUNED)
-        cells = {label: [*row, tuned.get(label, "")] for label, row in cells.items()}
-    return table(("model", *titles), [(label, *row) for label, row in cells.items()])
+    columns: list[tuple[str, dict[str, str]]] = []  # each title, and its cells by their row's label
+    for name in benchmarks:
+        scores = {label: row[name] for label, row in rows.items() if name in row}
+        cells = {label: _cell(score) for label, score in scores.items()}
+        for score in scores.values():
+            cells |= {f"baseline: {key}": str(value) for key, value in score["baselines"].items()}
+        first = next(iter(scores.values()))
+        columns.append((_with_direction(first["title"], first), cells))
+        columns.append(("start", {label: str(s.get("start", "")) for label, s in scores.items()}))
+    for title, key in (("pretrained", "pretrained"), (TUNED, "tuned_on_test")):
+        columns.append((title, {label: _join(row.values(), key) for label, row in rows.items()}))
+
+    columns = [(title, cells) for title, cells in columns if any(cells.values())]
+    labels = dict.fromkeys(chain(rows, *(cells for _, cells in columns)))
+    body = [(label, *(cells.get(label, "") for _, cells in columns)) for label in labels]
+    return table(("model", *(title for title, _ in columns)), body)
 
 
 def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
@@ -93,15 +106,20 @@ def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
     for name, _, benchmark in (pair.partition(":") for pair in pairs):
         entry = by_name[name]
         score = next(each for each in entry.scores if each["benchmark"] == benchmark)
-        link = f"[{score['dataset']}]({score['source']})"
         metric = _with_direction(overview.describe_metric(score), score)
-        value = f"**{score['value']}**"
-        if runs := describe_runs(score):
-            value += f" (mean of {runs})"
-        result = f"{metric}: {value} against {overview.describe_best_baseline(score)}"
-        tuned = "yes" if "tuned_on_test" in score else "no"
-        rows.append((f"`{_name(entry)}`", link, result, tuned))
-    return table(("model", "data", "result, against the strongest baseline", TUNED), rows)
+        runs = describe_runs(score)
+        design = DESIGNS.get(score.get("kind", entry.kind), OWN_DESIGN)
+        row = {
+            "score": f"[{score['dataset']}]({score['source']}): {metric}",
+            "model": f"{_label(entry, score)}, {design}",
+            "result": f"**{score['value']}**" + (f" ({runs})" if runs else ""),
+            "start": str(score.get("start", "")),
+            "strongest baseline": overview.describe_best_baseline(score),
+            "pretrained": score.get("pretrained", "nothing"),
+            TUNED: score.get("tuned_on_test", "nothing"),
+        }
+        rows.append(row)
+    return table(tuple(rows[0]), [tuple(row.values()) for row in rows])
 
 
 def _name(entry: Entry) -> str:
@@ -109,7 +127,8 @@ def _name(entry: Entry) -> str:
 
 
 def _label(entry: Entry, score: Score) -> str:
-    return ", ".join(filter(None, (f"`{_name(entry)}`", score.get("setting"))))
+    model = score.get("model", _name(entry))
+    return ", ".join(filter(None, (f"`{model}`", score.get("setting"))))
 
 
 def _rank(row: dict[str, Score], benchmark: str) -> float:
@@ -124,14 +143,13 @@ def _with_direction(text: str, score: Score) -> str:
     return f"{text} {'↑' if score['higher_is_better'] else '↓'}"
 
 
-def _cell(score: Score | None) -> str:
-    if score is None:
-        return ""
+def _cell(score: Score) -> str:
     interval = "–".join(map(str, score.get("interval", ())))  # noqa: RUF001
     spread = describe_runs(score) or interval
     return f"{score['value']} ({spread})" if spread else str(score["value"])
 
 
-def _describe_tuning(scores: Sequence[Score]) -> str:
-    choices = (each for score in scores for each in score.get("tuned_on_test", "").split(", "))
-    return ", ".join(filter(None, dict.fromkeys(choices)))
+def _join(scores: Iterable[Score], key: str) -> str:
+    """Return the items that the scores list under a key, each of them once."""
+    items = (each for score in scores for each in score.get(key, "").split(", "))
+    return ", ".join(filter(None, dict.fromkeys(items)))

@@ -115,7 +115,7 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
 
 def _describe_scores(entry: zoo.Entry) -> Iterator[str]:
     """Yield list items: links to the results pages, and an example's scores on its own data."""
-    sources = dict.fromkeys(score["source"] for score in entry.scores)
+    sources = dict.fromkeys(score["source"] for score in entry.scores if "model" not in score)
     for source in sources:
         if source.startswith(RESULTS):
             yield f"- It is [scored on other labs' recordings]({source.removeprefix(RESULTS)})."

@@ -1,26 +1,30 @@
 """Repeat table 2 of Dundar, Shih et al. with small networks: do a background and a mask help?
 
-    python tools/docs/measure_mafl.py CELEBA [--iterations N] [--seeds N] [--work DIR]
+    python tools/docs/measure_mafl.py CELEBA [--variants ...] [--seeds N] [--work DIR] [--record]
 
-CELEBA is in the official layout. Three variants of factorized_mafl without its additions are
-trained at equal steps. The paired intervals resample both the seeds and the test faces. Repeating
-the command keeps the finished runs.
+CELEBA is in the official layout. Three variants are factorized_mafl without its additions, and the
+fourth is that config itself. All take equally many steps. The paired intervals resample both the
+seeds and the test faces. Repeating the command keeps the finished runs.
 """
 
 from __future__ import annotations
 
 import argparse
-from itertools import pairwise
+from collections.abc import Mapping
+from itertools import combinations
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import torch
-from torch.utils.data import DataLoader
+from face_errors import HOG_BASELINE, face_errors, read_faces, score_hog
+from score_records import NO_TRAINING, report, summarize
 
+import registry
 import zoo
-from components.datasets.celeba import CelebA
 from registry.type_aliases import Array
 
+CONFIG = "factorized_mafl"
 PAPERS_METHOD = {
     "face_box": None,
     "model.encoder.final_strength": 0.0,
@@ -32,34 +36,42 @@ PAPERS_METHOD = {
         {"type": "transforms/color_jitter"},
     ],
 }
-VARIANTS = {
-    "baseline": {"model.compositor": None},
-    "no_mask": {"model.compositor.use_mask": False},
-    "factorized": {},
+VARIANTS = {  # the options of each, and what its record calls it
+    "baseline": (PAPERS_METHOD | {"model.compositor": None}, "the paper's baseline"),
+    "no_mask": (
+        PAPERS_METHOD | {"model.compositor.use_mask": False},
+        "the paper's objective without the mask",
+    ),
+    "factorized": (PAPERS_METHOD, "the paper's objective"),
+    "ours": ({}, ""),
 }
-IMAGE_SIZE = 64
 BATCH_SIZE = 64
 NUM_RESAMPLES = 10_000
 
 
+def build_faces(options: Mapping[str, Any]) -> list[Any]:
+    """Return the datasets to fit the regression on and to score, with the crop of these options."""
+    data = registry.load_config(CONFIG, options)["data"]
+    return [registry.build(data[split]) for split in ("fit", "test")]
+
+
 @torch.no_grad()
-def find_points(model: torch.nn.Module, root: str, split: str) -> tuple[Array, Array]:
-    """Return landmarks (N, 2 K) and labels (N, 10) of a split, from the crop's top left corner."""
-    landmarks, labels = [], []
-    for batch in DataLoader(CelebA(root=root, split=split, image_size=IMAGE_SIZE), BATCH_SIZE):
-        landmarks.append(model(batch["target"].permute(0, 3, 1, 2) / 255))
-        labels.append(batch["keypoints"])
-    found, truth = (torch.cat(each).flatten(1).double().numpy() + 1 for each in (landmarks, labels))
-    return found, truth
+def find_points(model: torch.nn.Module, dataset: Any) -> tuple[Array, Array]:
+    """Return landmarks (N, 2 K) and labels (N, 5, 2), from the crop's top left corner."""
+    images, labels = read_faces(dataset)
+    batches = torch.from_numpy(images).movedim(-1, 1).split(BATCH_SIZE)
+    landmarks = torch.cat([model(batch / 255) for batch in batches])
+    return landmarks.flatten(1).double().numpy() + 1, labels + 1
 
 
-def measure_errors(model: torch.nn.Module, root: str) -> Array:
-    """Return the error (N,) of each test face after the regression, in % of its eye distance."""
-    weights = np.linalg.lstsq(*find_points(model, root, "mafl_train"), rcond=None)[0]
-    landmarks, labels = find_points(model, root, "mafl_test")
-    offsets = (landmarks @ weights - labels).reshape(len(labels), -1, 2)
-    eye_distances = np.linalg.norm(labels[:, :2] - labels[:, 2:4], axis=-1)
-    return 100 * np.linalg.norm(offsets, axis=-1).mean(axis=1) / eye_distances
+def train_and_score(options: Mapping[str, Any], folder: Path) -> Array:
+    """Return the error (N,) of each test face after the paper's regression."""
+    model = zoo.load(zoo.train(CONFIG, work_dir=folder, options=options, resume=True))
+    fit, test = build_faces(options)
+    landmarks, labels = find_points(model, fit)
+    weights = np.linalg.lstsq(landmarks, labels.reshape(len(labels), -1), rcond=None)[0]
+    landmarks, labels = find_points(model, test)
+    return face_errors(landmarks @ weights, labels)
 
 
 def bootstrap_interval(differences: Array) -> Array:
@@ -75,24 +87,30 @@ def bootstrap_interval(differences: Array) -> Array:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("root", metavar="CELEBA")
+    parser.add_argument("--variants", nargs="+", choices=VARIANTS, default=list(VARIANTS))
     parser.add_argument("--iterations", type=int, default=3000)
     parser.add_argument("--seeds", type=int, default=3)
     parser.add_argument("--work", type=Path, default=Path("work_dirs/mafl"))
+    parser.add_argument("--record", action="store_true", help="store the scores in zoo/index.json")
     args = parser.parse_args()
 
-    common = PAPERS_METHOD | {"root": args.root, "train.iterations": args.iterations}
-    errors = {}
-    for name, changes in VARIANTS.items():
-        by_seed = []
-        for seed in range(args.seeds):
-            options = common | changes | {"train.seed": seed}
-            folder = args.work / f"{name}_{seed}"
-            run = zoo.train("factorized_mafl", work_dir=folder, options=options, resume=True)
-            by_seed.append(measure_errors(zoo.load(run), args.root))
+    errors, scores = {}, []
+    for name in args.variants:
+        changes, setting = VARIANTS[name]
+        options = changes | {"root": args.root, "train.iterations": args.iterations}
+        by_seed = [
+            train_and_score(options | {"train.seed": seed}, args.work / f"{name}_{seed}")
+            for seed in range(args.seeds)
+        ]
         errors[name] = np.stack(by_seed)
-    for name, values in errors.items():
-        print(f"{name}: {values.mean():.2f}; by seed {values.mean(axis=1).round(2)}")
-    for first, second in [*pairwise(errors), ("baseline", "factorized")]:
+        start = train_and_score(options | NO_TRAINING, args.work / f"{name}_start")
+        crop = "the paper's crop" if setting else "our closer crop"
+        baselines = {f"{HOG_BASELINE} of {crop}": score_hog(*build_faces(options))}
+        runs = errors[name].mean(axis=1)
+        score = summarize("mafl", runs, decimals=2, start=start.mean(), baselines=baselines)
+        scores.append(score | {"setting": setting} if setting else score)
+    report("factorized-mafl", scores, record=args.record)
+    for first, second in combinations(errors, 2):
         differences = errors[second] - errors[first]
         low, high = bootstrap_interval(differences)
         print(f"{second} - {first}: {differences.mean():+.2f} ({low:+.2f} to {high:+.2f})")

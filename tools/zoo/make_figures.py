@@ -71,9 +71,7 @@ def run_readme(work: Path, clip: Array, joints: Mapping[str, Array]) -> None:
     commands = (
         "prepare video {0}/clip.mp4 --out {0}/set",
         "train discovery_pose --work-dir {0}/run --resume --cfg-options data.train.root={0}/set",
-        "predict {0}/run {0}/set --out {0}/landmarks",
         "fit {0}/set --labels {0}/clicks.csv --out {0}/named",
-        "predict {0}/named {0}/set --out {0}/points",
     )
     for command in commands:
         with torch.enable_grad():
@@ -81,15 +79,14 @@ def run_readme(work: Path, clip: Array, joints: Mapping[str, Array]) -> None:
                 raise SystemExit(f"failed: keypoint-zoo {command.format(work)}")
 
 
-def with_points(frames: Images, results: Path, *, show_names: bool = False) -> Images:
-    """Return the overview's reduced frames with the points that ``predict`` wrote to a folder."""
-    tracks = zoo.Tracks.load(results / "clip_landmarks.csv")
+def with_points(frames: Images, tracks: zoo.Tracks, *, show_names: bool = False) -> Images:
+    """Return the overview's reduced frames with the predicted points and their skeleton."""
     poses = (tracks.xy[:, 0] + 0.5) / OVERVIEW_REDUCTION - 0.5
     style = {"font": ImageFont.load_default(11), "stroke_width": 1, "stroke_fill": "black"}
     images = []
     for frame, pose in zip(frames, poses, strict=True):
         panel = Panel(frame)
-        panel.pose(pose[None], (), radius=3.5)
+        panel.pose(pose[None], tracks.edges, radius=3)
         images.append(panel.finish())
         if show_names:
             for name, (x, y) in zip(tracks.names, pose):
@@ -100,8 +97,8 @@ def with_points(frames: Images, results: Path, *, show_names: bool = False) -> I
 def draw_overview(work: Path) -> Images:
     """Return a clip from a moving camera, and what the README's commands find in it."""
     clip, joints = draw_horse_clip()
-    if not (work / "points/clip_landmarks.csv").is_file():
-        run_readme(work, clip, joints)
+    run_readme(work, clip, joints)
+    landmarks, points = (zoo.predict(work / name, work / "set") for name in ("run", "named"))
     frames = [Image.fromarray(frame).reduce(OVERVIEW_REDUCTION) for frame in clip]
     store = FrameStore(work / "set", 256)
     cutouts = []
@@ -114,8 +111,8 @@ def draw_overview(work: Path) -> Images:
         {
             "a clip": frames,
             "its mask, without labels": cutouts,
-            "landmarks, without labels": with_points(frames, work / "landmarks"),
-            "from one labelled frame": with_points(frames, work / "points", show_names=True),
+            "landmarks, without labels": with_points(frames, landmarks),
+            "from one labelled frame": with_points(frames, points, show_names=True),
         }
     )
 

@@ -44,7 +44,7 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     subject: str = ""  # what a model for users' recordings does, in a few words
     superseded_by: str = ""  # the entry to use instead
     part_of: str = ""  # for a stage, an entry that starts from it
-    scores: tuple[dict[str, Any], ...] = ()  # on real recordings; see zoo.catalog.scores
+    scores: tuple[dict[str, Any], ...] = ()  # on benchmarks; see zoo.catalog.scores
 
     def __repr__(self) -> str:
         """Return name, task, dataset and weights; ``_asdict()`` has all fields."""

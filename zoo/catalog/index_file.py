@@ -132,10 +132,10 @@ def _complete_row(
         )
     scores = join_benchmarks(row.get("scores", ()), benchmarks, where)
     defaults: dict[str, Any] = {"paper": methods[row["method"]].paper if "method" in row else ""}
+    results = (as_result(score) for score in scores if "model" not in score)
     if "package" in row or "repo_id" in row:
-        defaults["unseen_results"] = map(as_result, scores)
+        defaults["unseen_results"] = results
     else:
-        results = map(as_result, scores)
         defaults["recipe_results"] = (r for r in results if {"command", "interval"} <= r.keys())
     return {**defaults, **row, "scores": scores}
 

@@ -27,8 +27,12 @@ SCORE_SCHEMA = {
     "range?": [NUMBER],  # their lowest and their highest score
     "setting?": TEXT,  # what tells it from the entry's other scores in that benchmark
     "interval?": [NUMBER],  # of one run, over the test clips
-    "command?": TEXT,  # trains and scores the entry's config
-    "baselines?": {"*": NUMBER},  # those of this entry alone, such as its untrained self
+    "command?": TEXT,  # trains and scores it
+    "model?": TEXT,  # what was scored, if that is not the entry's config or weights alone
+    "kind?": TEXT,  # of that model, if its setting makes it another kind than the entry
+    "start?": NUMBER,  # the score before training
+    "baselines?": {"*": NUMBER},  # those of this entry alone
+    "pretrained?": TEXT,  # the pretrained networks that it used
     "tuned_on_test?": TEXT,  # what was chosen with the scored data in view
 }
 

@@ -147,10 +147,10 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
 
 
 def _format_benchmarks(entry: Entry) -> Iterator[str]:
-    """Yield an entry's scores on real recordings, beside baselines and its other versions."""
+    """Yield an entry's scores on benchmarks, beside baselines and its other versions."""
     if not entry.scores:  # an index may state these rows instead
         results = [*entry.unseen_results, *entry.recipe_results]
-        yield from ("", "Measured on real recordings:") if results else ()
+        yield from ("", "Scores on benchmarks:") if results else ()
         yield from (f"  {line}" for line in format_table(_paper_rows(results), indent=2))
         yield from (f"  {row['command']}" for row in entry.recipe_results)
         return
@@ -159,7 +159,7 @@ def _format_benchmarks(entry: Entry) -> Iterator[str]:
         for other in all_entries().values()
         if other.superseded_by == entry.name or other.name == entry.superseded_by
     ]
-    yield from ("", "Measured on real recordings:")
+    yield from ("", "Scores on benchmarks:")
     for name, first in {score["benchmark"]: score for score in entry.scores}.items():
         direction = "higher" if first["higher_is_better"] else "lower"
         yield f"  {first['dataset']}, {first['subset']}"
@@ -179,9 +179,13 @@ def _describe_score(entry: Entry, score: Mapping[str, Any]) -> tuple[str, str, s
         remarks.append(f"mean of {runs}")
     if "interval" in score:
         remarks.append("interval " + " to ".join(map(format_number, score["interval"])))
+    if "start" in score:
+        remarks.append(f"{format_number(score['start'])} before training")
+    if "pretrained" in score:
+        remarks.append(f"pretrained: {score['pretrained']}")
     if "tuned_on_test" in score:
         remarks.append(f"tuned on the test data: {score['tuned_on_test']}")
-    label = ", ".join(filter(None, (entry.name, score.get("setting"))))
+    label = ", ".join(filter(None, (score.get("model", entry.name), score.get("setting"))))
     return label, format_number(score["value"]), "; ".join(remarks)
 
 

@@ -1,7 +1,7 @@
-"""List the models to use and the methods to train.
+"""List the configs to train and the models to use.
 
-Without arguments, it shows the trained models for your recordings, and each
-method with its paper's config and the config to start with on a CPU.
+Without arguments, it shows the config to train for each job, what the names
+of configs mean, the trained models for your recordings, and the methods.
 --method shows all configs and weights of a method.
 A pattern or a filter gives one row per entry, those with weights first; "*"
 gives all. --json always gives every matching entry. For scores, see info.
@@ -11,10 +11,10 @@ from __future__ import annotations
 
 import argparse
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from zoo.catalog import overview
+from zoo.catalog import overview, recommended
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
 from zoo.catalog.index import all_methods
 from zoo.catalog.method import KINDS, Method
@@ -24,10 +24,8 @@ from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_table, notice
 WIDTH = 100
 INDENT = "  "
 MAX_NAME_WIDTH = 32  # a longer name would leave too little of each summary beside it
-HINTS = (
-    "A method may have bundled weights, which are mostly examples, its authors' weights, or both.",
-    "Train with `keypoint-zoo train CONFIG`. A paper's config needs its dataset and a GPU.",
-    'For more, see `keypoint-zoo info NAME`, `list faces`, `list --method METHOD`, or `list "*"`.',
+HINT = (
+    'For more, see `keypoint-zoo info NAME`, `list faces`, `list --method METHOD`, or `list "*"`.'
 )
 
 
@@ -84,7 +82,9 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     if given:
         lines = [line for pair in methods.items() for line in ("", *_format_method(*pair))]
         return CommandResult(entries, lines[1:])
-    return CommandResult(entries, [*_format_models(entries), *_format_methods(methods), "", *HINTS])
+    method_names = _wrap(f"Methods: {', '.join(method.name for method in methods)}.")
+    lines = [*_format_configs(), *_format_models(entries), *method_names, HINT]
+    return CommandResult(entries, lines)
 
 
 def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
@@ -95,46 +95,40 @@ def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
     return {method: members for method, members in groups.items() if members}
 
 
+def _format_configs() -> Iterator[str]:
+    """Yield the config for each job, and what the names of configs mean."""
+    yield "Configs to start with, as in `keypoint-zoo train discovery_pose`:"
+    yield from _format_pairs(recommended.RECOMMENDED_CONFIGS.items())
+    yield from ("", recommended.NAMING)
+    yield from _format_pairs(recommended.SUFFIXES.items())
+    yield from (recommended.OTHER_SUFFIXES, "")
+
+
 def _format_models(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield the recommended models with their commands, and the weights that the user has added."""
     rows = []
-    recommended = list(filter(overview.is_recommended, entries))
-    for entry in recommended:
+    models = list(filter(overview.is_recommended, entries))
+    for entry in models:
         rows += [(entry.name, entry.subject or entry.summary), ("", overview.run_command(entry))]
     yield "Trained models for your recordings:"
-    yield from _indent(format_table(rows, indent=len(INDENT)))
+    yield from _format_pairs(rows)
     added = [
         (entry.name, entry.origin or entry.summary)
         for entry in entries
-        if entry.weights != "none" and entry not in recommended
+        if entry.weights != "none" and entry not in models
         if entry.provider != BUILTIN_PROVIDER or entry.weights != "bundled"
     ]
     if added:
         yield from ("", "Weights that you have installed, and those of plugins:")
-        yield from _indent(format_table(added, indent=len(INDENT)))
+        yield from _format_pairs(added)
     yield ""
-
-
-def _format_methods(methods: dict[Method, list[Entry]]) -> list[str]:
-    """Return a table with one row for each method."""
-    rows = [("method", "by", "learns", "paper's config", "start on a CPU", "weights")]
-    for method, entries in methods.items():
-        sources = {overview.describe_weights(entry) for entry in entries}
-        has_authors = overview.AUTHORS_WEIGHTS in sources
-        has_others = bool(sources - {overview.AUTHORS_WEIGHTS, ""})
-        if has_authors:
-            weights = "both" if has_others else overview.AUTHORS_WEIGHTS
-        else:
-            weights = "bundled" if has_others else ""
-        paper_config = overview.config_name(method.paper_config)
-        start = overview.config_name(method.start)
-        rows.append((method.name, method.authors, method.learns, paper_config, start, weights))
-    return format_table(rows)
 
 
 def _format_method(method: Method, entries: Sequence[Entry]) -> Iterator[str]:
     """Yield the entries of a method by their kind."""
     yield method.title
+    if method.learns:
+        yield f"It learns: {method.learns}"
     if method.paper:
         yield from _wrap(f"{'Paper' if method.authors else 'It builds on'}: {method.paper}")
     for label, name in (("The paper's config", method.paper_config), ("On a CPU", method.start)):
@@ -188,8 +182,8 @@ def _format_entries(entries: Sequence[Entry]) -> list[str]:
     return format_table(rows())
 
 
-def _indent(lines: Sequence[str]) -> list[str]:
-    return [INDENT + line for line in lines]
+def _format_pairs(pairs: Iterable[tuple[str, str]]) -> list[str]:
+    return [INDENT + line for line in format_table(list(pairs), indent=len(INDENT))]
 
 
 def _wrap(text: str, margin: str = "") -> list[str]:

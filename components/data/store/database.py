@@ -1,5 +1,6 @@
 """The prepared format: all frames of a data set as small images in one SQLite file.
 
+SQLite needs no further library, and decoding takes most of the time in any good format.
 A prepared set is a folder with ``frames.sqlite``; any SQLite client can show its tables::
 
     about   key, value            JSON: format, reader, options, names, edges, ..., "complete" last

@@ -68,10 +68,27 @@ def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
         "factorized-upper-body",
     }
     assert "keypoint-zoo animate flow-portraits photo.jpg clip.mp4" in text
-    rows = {line.split()[0]: line.split()[-3:] for line in lines if line}
-    assert rows["keypointgan"] == ["keypointgan_h36m", "keypointgan_frames", "both"]
-    assert rows["factorized"] == ["factorized_bbc", "factorized_clip", "bundled"]
-    assert rows["imm"] == ["imm_celeba", "imm_photos", "authors'"]
+    assert "Methods: keypointgan, factorized, fomm, " in text
+
+
+def test_list_and_the_configs_page_open_with_the_configs_that_the_guides_name(capsys):
+    shipped = {file.stem for file in (ROOT / "configs").glob("*.py")}
+
+    def configs_in(text):
+        return set(re.findall(r"(?<![\w/-])[a-z]\w+", text)) & shipped
+
+    listed = configs_in(printed(capsys, "list").partition("\n\n")[0])
+    assert 0 < len(listed) <= 12
+    page = (ROOT / "configs/README.md").read_text("utf-8")
+    assert configs_in(page.partition("\n## ")[0]) == listed
+    for guide in (ROOT / "docs/guides").glob("*.md"):
+        assert configs_in(guide.read_text("utf-8")) <= listed, guide.name
+
+
+def test_a_method_names_its_papers_config_and_its_start(capsys):
+    text = printed(capsys, "list", "--method", "imm")
+    assert "The paper's config: keypoint-zoo train imm_celeba" in text
+    assert "On a CPU: keypoint-zoo train imm_photos" in text
 
 
 def test_every_entry_is_listed_once_with_its_method_and_once_among_all(capsys):
@@ -112,7 +129,7 @@ def test_info_sets_a_model_beside_its_successor_on_the_same_data(capsys):
 
 def test_info_takes_a_config_and_gives_its_baselines_and_command(capsys):
     text = printed(capsys, "info", "factorized_signers")
-    assert re.search(r"baseline: the model before training +65.6", text)
+    assert re.search(r"81.7 .* 65.6 before training; pretrained: DINOv2", text)
     assert "keypoint-zoo train factorized_signers --cfg-options data.train.root=CLIPS" in text
 
 
@@ -134,7 +151,7 @@ def test_the_fields_of_0_6_0_follow_from_the_scores():
 
 
 def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator):
-    score = {"benchmark": "signers", "value": 90.5, "baselines": {"untrained": 70.5}}
+    score = {"benchmark": "signers", "value": 90.5, "start": 30.5, "baselines": {"own": 70.5}}
     add_entry(method="factorized", scores=[score | {"tuned_on_test": "its size"}])
     assert re.search(r"those of plugins:\n  new-flies  Flies\.", printed(capsys, "list"))
     assert "Other entries:\n  new-flies" in printed(capsys, "list", "--method", "factorized")
@@ -144,9 +161,9 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     entries = zoo.list(["factorized-upper-body", "new-flies"])
     filled = generator("catalogue_tables").fill_score_tables(f"{page}<!-- end -->", entries)
     assert "old" not in filled
-    assert "| `new-flies` | 90.5 | its size |\n| `factorized-upper-body` | 75.9 (71.2" in filled
+    assert "| `new-flies` | 90.5 | 30.5 | its size |\n| `factorized-upper-body` | 75.9 (" in filled
     assert "| baseline: mean pose | 27.4 |" in filled
-    assert "**90.5** against 70.5 (untrained) | yes |" in filled
+    assert "our design | **90.5** | 30.5 | 70.5 (own) | nothing | its size |" in filled
 
 
 def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys, generator):
@@ -156,7 +173,7 @@ def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys
     page += "<!-- headline: new-flies:signers -->\n<!-- end -->"
     filled = generator("catalogue_tables").fill_score_tables(page, zoo.list(["new-flies"]))
     assert "| 70.5 (3 runs: 60.5 to 80.5) |" in filled
-    assert "**70.5** (mean of 3 runs: 60.5 to 80.5) against" in filled
+    assert "| **70.5** (3 runs: 60.5 to 80.5) |" in filled
 
 
 def test_a_score_above_all_its_runs_is_refused():

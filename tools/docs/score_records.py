@@ -1,0 +1,64 @@
+"""Store what a script has measured under ``scores`` in zoo/index.json."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from statistics import fmean
+from typing import Any
+
+from zoo.catalog.scores import Score
+
+INDEX = Path(__file__).resolve().parents[2] / "zoo/index.json"
+NO_TRAINING = {"train.iterations": 1, "train.lr": 1e-12}  # the options that give a model's start
+MEASURED_KEYS = ("value", "runs", "range", "interval", "start", "baselines")
+SCORES = re.compile(r',\n {6}"scores": \[\n.*?\n {6}\]', re.DOTALL)
+
+
+def summarize(
+    benchmark: str,
+    runs: Sequence[float],
+    *,
+    decimals: int,
+    start: float | None = None,
+    baselines: Mapping[str, float] | None = None,
+) -> Score:
+    """Return the record of all runs with the same settings."""
+    score: dict[str, Any] = {"benchmark": benchmark, "value": round(fmean(runs), decimals)}
+    if len(runs) > 1:
+        score["runs"] = len(runs)
+        score["range"] = [round(float(bound(runs)), decimals) for bound in (min, max)]
+    if start is not None:
+        score["start"] = round(float(start), decimals)
+    if baselines:
+        score["baselines"] = {name: round(float(v), decimals) for name, v in baselines.items()}
+    return score
+
+
+def report(entry: str, scores: Sequence[Score], *, record: bool, index: Path = INDEX) -> None:
+    """Print the scores of an entry; with ``record``, they also replace those in the index.
+
+    What was typed beside an earlier score of the same benchmark and setting is kept, such as what
+    was tuned. The rest of the file keeps its layout.
+    """
+    for score in scores:
+        print(entry, json.dumps(score))
+    if not record:
+        return
+    text = index.read_text("utf-8")
+    rows = {_key(row): row for row in json.loads(text)["entries"][entry].get("scores", ())}
+    for score in scores:
+        earlier = rows.get(_key(score), {})
+        rows[_key(score)] = score | {k: v for k, v in earlier.items() if k not in MEASURED_KEYS}
+    lines = ",\n".join(" " * 8 + json.dumps(row, ensure_ascii=False) for row in rows.values())
+
+    first = text.index(f'\n    "{entry}": {{', text.index('\n  "entries": {'))
+    last = text.index("\n    }", first)
+    block = SCORES.sub("", text[first:last]) + f',\n      "scores": [\n{lines}\n      ]'
+    index.write_text(text[:first] + block + text[last:], "utf-8")
+
+
+def _key(score: Score) -> tuple[str, str]:
+    return score["benchmark"], score.get("setting", "")
