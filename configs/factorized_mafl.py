@@ -5,6 +5,7 @@ Images and Videos, ECCV 2020, table 2: 2.76 % of the eye distance; factorized_ce
 networks. The regression that scores the landmarks is the paper's.
 Expects aligned CelebA and MAFL in data/celeba, as described in components/datasets/celeba.py; name
 another folder with --cfg-options root=PATH. It learns from MAFL's training faces, without labels.
+For photographs of your own, take factorized_photos.py.
 Hardware: one CPU core for ten minutes. Its losses download ResNet-18 once (47 MB, Apache-2.0).
 The networks are about as small as those of factorized_photos.py, and start from random weights.
 Added to the paper's method:

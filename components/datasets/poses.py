@@ -251,7 +251,11 @@ class Poses(MapStyleDataset):
         return join_poses(parts, remarks), np.array(pose_units), meanings
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
-        if hint := "" if Path(source).exists() else prepare_hint(source):
+        if not Path(source).exists():
+            hint = prepare_hint(source) or (
+                "Name a file of poses, as in data.prior.source=poses.csv, and the size of their "
+                "images, as in data.prior.size=640,480."
+            )
             raise FileNotFoundError(f"datasets/poses: no '{source}'. {hint}")
         if is_prepared(source):
             return read_prepared(source, split)

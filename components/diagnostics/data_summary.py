@@ -104,6 +104,8 @@ def describe_dataset(node: Any, dataset: Any) -> str:
     keeps_shape = all(width * rows == height * columns for width, height in sizes)
     resizing = "resized" if keeps_shape and fit == "stretch" else RESIZE_DESCRIPTIONS[fit]
     original = "several sizes" if len(sizes) > 1 else "{} x {}".format(*sizes[0])
+    if keeps_shape and fit != "stretch":  # the sizes are those of the padded or cropped frames
+        return f"{text}, {resizing} to {original} and resized to {columns} x {rows}"
     return f"{text}, {resizing} from {original} to {columns} x {rows}"
 
 

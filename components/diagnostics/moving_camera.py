@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion
+from components.data.motion.camera import MAX_STATIC_SHIFT, camera_motion, keeps_its_scene
 from components.data.motion.foreground import downscale
 from components.data.store.training_masks import has_training_masks
 from components.training.fit_encoder import is_frames
@@ -45,7 +45,8 @@ def camera_moves(read: Callable[[int], Array], indices: Sequence[int]) -> bool:
     """Return whether the background shifts within a sample of a clip's frames (H, W, 3)."""
     chosen = (indices[i] for i in evenly_spaced(len(indices), NUM_CAMERA_FRAMES))
     images = np.stack([downscale(read(index)) for index in chosen])
-    return camera_motion(images) > MAX_STATIC_SHIFT
+    # Before a plain wall, the corners that move are the subject's.
+    return camera_motion(images) > MAX_STATIC_SHIFT and not keeps_its_scene(images)
 
 
 def describe_subtraction(module: Any, datasets: LazyDatasets) -> Finding | None:
@@ -78,14 +79,14 @@ def _describe_flow_mask(module: Any, frames: Any) -> Finding | None:
     flow_mask = TRANSFORMS.get("transforms/flow_mask")
     if not any(isinstance(each, flow_mask) for each in module.transforms):
         return None
-    longest = max((indices for _, indices in frames.clip_ranges()), key=len)
+    clip, longest = max(frames.clip_ranges(), key=lambda pair: len(pair[1]))
     if not camera_moves(frames.image, longest):
         return None
     message = (
-        "the camera or the crop moves, so transforms/flow_mask will send landmarks to the "
-        "background. Use clips of a static camera with a fixed crop, or train discovery_pose."
+        "the camera or the crop moves in {clip}, so transforms/flow_mask will send landmarks to "
+        "the background. Use clips of a static camera with a fixed crop, or train discovery_pose."
     )
-    return Finding("static_camera_needed", message)
+    return Finding("static_camera_needed", message, clip=clip)
 
 
 def _subtracts(part: Any) -> bool:

@@ -11,7 +11,7 @@ from torch import distributed as dist
 
 from registry.errors import ConfigError
 from registry.evaluation.batch_loop import make_predictor, score_predictors
-from registry.evaluation.evaluator import applicable_metrics, build_metrics
+from registry.evaluation.evaluator import build_split_metrics
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 
@@ -41,7 +41,7 @@ class Validation(Hook):  # type: ignore[misc]
             self.every = 0
         if not self.every or runner.rank != 0:
             return
-        self.metrics, notes = applicable_metrics(build_metrics(job.cfg), job.datasets, "val")
+        self.metrics, notes = build_split_metrics(job.cfg, job.datasets, "val")
         if not self.metrics:
             raise ConfigError(f"train.evaluate_every: {'; '.join(notes)}.")
         protocol, metric = next(iter(self.metrics.items()))

@@ -76,9 +76,11 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
 def _to_indices(keypoints: Sequence[int | str], names: list[str], key: str) -> list[int]:
     for keypoint in keypoints:
         if isinstance(keypoint, str) and keypoint not in names:
+            loss = key.removesuffix(".landmarks")
             raise ConfigError(
                 f"{key}: the poses of data.prior have no keypoint '{keypoint}'. Choose among "
-                f"{', '.join(names)}."
+                f"{', '.join(names)}, as in {key}={names[0]},{names[-1]}. If data.prior.select "
+                f"leaves it out, add it there, or drop the loss with {loss}=None."
             )
     return [names.index(each) if isinstance(each, str) else each for each in keypoints]
 

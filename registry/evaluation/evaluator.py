@@ -76,6 +76,24 @@ def applicable_metrics(
     return {name: metric for name, metric in metrics.items() if name not in skipped}, notes
 
 
+def build_split_metrics(
+    cfg: Mapping[str, Any], datasets: LazyDatasets, split: str = "test"
+) -> tuple[Metrics, list[str]]:
+    """Return a config's `applicable_metrics`, with named keypoints matched to a split's labels."""
+    metrics, notes = applicable_metrics(build_metrics(cfg), datasets, split)
+    predicted = cfg.get("keypoint_names")
+    labelled = getattr(datasets(split), "keypoint_names", ())
+    if isinstance(predicted, (list, tuple)):
+        for name, metric in metrics.items():
+            match_names = getattr(metric, "_match_names", None)
+            if match_names and (unmatched := match_names(predicted, labelled)):
+                notes.append(
+                    f"{name} leaves out the keypoints that only the model or only data.{split} "
+                    f"has: {', '.join(unmatched)}"
+                )
+    return metrics, notes
+
+
 def _lacks_labels(dataset: Any) -> bool:
     batches = iter_batches(dataset, range(min(len(dataset), 1)), 1)
     return any("keypoints" not in arrays for arrays in batches)
@@ -121,7 +139,7 @@ def evaluate(
         ConfigError: there is no data for any protocol, or one with ``landmarks`` needs more.
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
-    metrics, left_out = applicable_metrics(build_metrics(cfg), datasets)
+    metrics, left_out = build_split_metrics(cfg, datasets)
     for name, metric in list(metrics.items()):
         if field := find_missing_field(metric, pipeline):
             del metrics[name]

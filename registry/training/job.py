@@ -24,7 +24,7 @@ from registry.data.record_framing import list_finders, match_prior_to_frames, re
 from registry.data.sample_images import sample_images
 from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
-from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
+from registry.evaluation.evaluator import build_split_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
 from registry.field_checks import check_metrics
 from registry.findings import Finding
@@ -139,7 +139,7 @@ class Job:
         metrics: dict[str, Any] = {}
         self.left_out: list[str] = []
         if cfg.get("evaluate"):  # find mistakes there before training, not after it
-            metrics, self.left_out = applicable_metrics(build_metrics(cfg), self.datasets)
+            metrics, self.left_out = build_split_metrics(cfg, self.datasets)
         self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         self.framing = record_framing(cfg, self.datasets("train"))

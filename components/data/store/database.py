@@ -79,6 +79,9 @@ def prepare_hint(root: str | os.PathLike[str]) -> str:
     name = Path(root).name
     if f"readers/{name}" not in READERS.names():
         return ""
+    if name == "video":  # the user's own recordings
+        command = f"keypoint-zoo prepare video CLIPS --out {shell.quote(str(root))}"
+        return f"Run `{command}` with your recordings, or name them with --data."
     return (
         f"Run `keypoint-zoo prepare {name} --raw FOLDER --out {shell.quote(str(root))}`, where "
         f"FOLDER is what you downloaded; `keypoint-zoo prepare --list {name}` says from where."

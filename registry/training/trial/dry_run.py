@@ -25,7 +25,7 @@ from registry.data.finder_masks import FINDER_MASK_KEYS
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, as_run_error, format_error
-from registry.evaluation.evaluator import applicable_metrics, build_metrics
+from registry.evaluation.evaluator import build_split_metrics
 from registry.field_checks import check_losses, check_metrics, check_outputs, training_fields
 from registry.findings import Finding, as_finding, warn
 from registry.io import checkpoint
@@ -92,7 +92,7 @@ def dry_run(
         datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
         trial = _Trial(cfg, datasets)
         if metrics is None and cfg.get("evaluate"):
-            metrics, _ = applicable_metrics(build_metrics(cfg), datasets)
+            metrics, _ = build_split_metrics(cfg, datasets)
         with warnings.catch_warnings(), use_feature_cache(None), torch.enable_grad():
             warnings.simplefilter("ignore")  # the run itself will give these
             notes = trial.run(metrics or {}, draws)

@@ -772,6 +772,22 @@ def test_copies_of_a_metric_share_its_network():
     assert m.values == second.values == []
 
 
+def test_named_keypoints_are_scored_against_the_labels_of_their_names():
+    data = {"test": CONFIG["data"]["test"], "prior": {**CONFIG["data"]["fit"], "num_keypoints": 3}}
+    first, second = build(data["test"], "test", "datasets").keypoint_names
+    pipeline = build_model(CONFIG)
+
+    def score(names, **arguments):
+        metrics = dict(error=dict(type="metrics/keypoint_error", **arguments))
+        cfg = {**CONFIG, "data": data, "evaluate": dict(metrics=metrics), "keypoint_names": names}
+        return evaluate(pipeline, cfg, "last")[0]
+
+    by_name, by_index = score([second, "tail", first]), score((), landmarks=(2, 0))
+    assert by_name["value"] == by_index["value"] != score((), landmarks=(0, 2))["value"]
+    assert by_name["baselines"] == by_index["baselines"]
+    assert by_name["left_out"][0].endswith("only data.test has: tail")
+
+
 def test_the_mean_of_a_prior_stands_for_landmarks():
     """Without frames to fit on: three landmarks of which two are scored, of other poses."""
     data = {"test": CONFIG["data"]["test"], "prior": {**CONFIG["data"]["fit"], "num_keypoints": 3}}

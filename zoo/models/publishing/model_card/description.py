@@ -86,7 +86,7 @@ def _format_duration(seconds: float) -> str:
 def render_landmarks(keypoints: Mapping[str, Any]) -> str:
     """Return the meaning, names, edges and groups of the landmarks."""
     meaning = (
-        "The names are those of the annotated keypoints that the model was trained to predict."
+        "The names are those of the labels, or of the unpaired poses, that the model learned from."
         if keypoints["semantics"] == "annotated"
         else "Discovered landmarks have no anatomical meaning: their names are numbers, and "
         "training decided which are left and right."
