@@ -19,6 +19,7 @@ from registry.roles import TRANSFORMS
 from registry.type_aliases import Array
 
 NUM_CAMERA_FRAMES = 7
+MAX_SWAY = 0.02  # of the width; before a plain wall, a swaying subject has all the corners
 PREPARE_HINT = (
     "Run `keypoint-zoo prepare video RECORDING --out FOLDER`, which draws the "
     "subject's masks, and train on that folder."
@@ -45,8 +46,8 @@ def camera_moves(read: Callable[[int], Array], indices: Sequence[int]) -> bool:
     """Return whether the background shifts within a sample of a clip's frames (H, W, 3)."""
     chosen = (indices[i] for i in evenly_spaced(len(indices), NUM_CAMERA_FRAMES))
     images = np.stack([downscale(read(index)) for index in chosen])
-    # Before a plain wall, the corners that move are the subject's.
-    return camera_motion(images) > MAX_STATIC_SHIFT and not keeps_its_scene(images)
+    limit = MAX_SWAY if keeps_its_scene(images) else MAX_STATIC_SHIFT
+    return camera_motion(images) > limit
 
 
 def describe_subtraction(module: Any, datasets: LazyDatasets) -> Finding | None:

@@ -13,6 +13,7 @@ from components.baselines import KeypointBaselines
 from components.ops.image.isotropic import aspect_ratio, axis_scales
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
+from registry.evaluation.keypoint_names import pair_names
 from registry.findings import Finding
 from registry.type_aliases import Array
 
@@ -190,6 +191,7 @@ class KeypointScore:
 
     reads: tuple[str, ...] = ("landmarks",)
     competitors = KeypointBaselines
+    _unpaired_labels: Sequence[str] = ()
 
     def __init__(
         self,
@@ -218,6 +220,15 @@ class KeypointScore:
         append_batch(self.targets, targets)
         append_batch(self.image_sizes, self._image_sizes(batch, targets))
         self.names += item_names(batch, len(targets))
+
+    def _pair_names(self, predicted: Sequence[str], labelled: Sequence[str]) -> list[str]:
+        """Score keypoints of equal names, unless indices were given; return the other names."""
+        pairs = pair_names(predicted, labelled)
+        if pairs is None or self.landmarks is not None or self.keypoints is not None:
+            return []
+        self.landmarks, self.keypoints = pairs
+        self._unpaired_labels = [name for name in labelled if name not in predicted]
+        return [*(name for name in predicted if name not in labelled), *self._unpaired_labels]
 
     def _image_sizes(self, batch: Batch, targets: Array) -> Array:
         """Return width and height of each image in the unit (B, 2); NaN if not measurable."""

@@ -22,7 +22,7 @@ class KeypointError(KeypointScore):
             the two points of ``eyes``, without frames where it is below 1/64 (a pixel of 128);
             ``pixels``: original pixels of the crop.
         landmarks, keypoints: which landmarks are scored against which keypoints. If both are None,
-            they are matched by the config's ``keypoint_names``, or else by their order.
+            they are paired by their names, or else by their order.
         eyes: keypoint indices of the two eye points (36, 45 are the outer corners of 300-W); or of
             the points of each eye, which are averaged.
         flip_pairs: left/right landmark indices; also reports the error if an oracle exchanges them
@@ -46,18 +46,6 @@ class KeypointError(KeypointScore):
     ) -> None:
         super().__init__(normaliser, eyes, activities, landmarks, keypoints)
         self.flip_pairs = flip_pairs
-
-    def _match_names(self, predicted: Sequence[str], labelled: Sequence[str]) -> list[str]:
-        """Pair the keypoints of equal names unless their order does; return the unpaired names."""
-        if self.landmarks is not None or self.keypoints is not None:
-            return []
-        shared = [name for name in labelled if name in predicted]
-        landmarks = [predicted.index(name) for name in shared]
-        keypoints = [labelled.index(name) for name in shared]
-        if not shared or (landmarks == keypoints and len(predicted) == len(labelled)):
-            return []
-        self.landmarks, self.keypoints = landmarks, keypoints
-        return [name for name in (*predicted, *labelled) if name not in shared]
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""

@@ -29,7 +29,8 @@ class MotionError(Regression):
         gap: the distance of the two frames; None for the commonest one between annotated frames.
         regression: map the landmarks to the keypoints first, by ridge regression on ``data.fit``.
             Landmarks without names need this.
-        landmarks, keypoints: which landmarks are scored against which keypoints; None for all.
+        landmarks, keypoints: which landmarks are scored against which keypoints. If both are None,
+            they are paired by their names, or else by their order.
 
     Raises:
         ValueError: no two annotated frames of a clip have this distance, or the numbers of

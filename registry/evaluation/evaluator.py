@@ -27,6 +27,7 @@ from registry.evaluation.batch_loop import (
     map_across_processes,
     score_predictors,
 )
+from registry.evaluation.keypoint_names import find_model_names, get_names, pair_names
 from registry.evaluation.last_frame import with_last_frame
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
@@ -81,16 +82,22 @@ def build_split_metrics(
 ) -> tuple[Metrics, list[str]]:
     """Return a config's `applicable_metrics`, with named keypoints matched to a split's labels."""
     metrics, notes = applicable_metrics(build_metrics(cfg), datasets, split)
-    predicted = cfg.get("keypoint_names")
-    labelled = getattr(datasets(split), "keypoint_names", ())
-    if isinstance(predicted, (list, tuple)):
-        for name, metric in metrics.items():
-            match_names = getattr(metric, "_match_names", None)
-            if match_names and (unmatched := match_names(predicted, labelled)):
+    scored = {name: metric for name, metric in metrics.items() if hasattr(metric, "_pair_names")}
+    if not scored:
+        return metrics, notes
+    labelled = get_names(datasets(split))
+    for name, metric in scored.items():
+        if metric.fits:
+            if pair_names(get_names(datasets("fit")), labelled):
                 notes.append(
-                    f"{name} leaves out the keypoints that only the model or only data.{split} "
-                    f"has: {', '.join(unmatched)}"
+                    f"{name} pairs the keypoints of data.fit and data.{split} by their order, but "
+                    "their names differ. Reorder the columns of one label file."
                 )
+        elif unpaired := metric._pair_names(find_model_names(cfg, datasets), labelled):
+            notes.append(
+                f"{name} leaves out the keypoints that only the model or only data.{split} has: "
+                + ", ".join(unpaired)
+            )
     return metrics, notes
 
 

@@ -12,6 +12,7 @@ from numpy.typing import NDArray
 
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.evaluation.keypoint_names import get_names, reorder
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.results_table import RIDGE_KEY, store_notes
 from registry.findings import Finding
@@ -104,11 +105,14 @@ def _score_baselines(
     values: dict[str, float | None] = {}
     notes: dict[str, str] = {}
     for name, (points, note) in predictions.items():
-        from_prior = False
+        source = "data.fit"
         if points is None and name == "predict_mean":  # it needs no images
             points, source = mean_pose(datasets)
-            from_prior = source == "data.prior"
             note = f"the mean of {source}" if source else "no dataset of the config has keypoints"
+        from_prior = source == "data.prior"
+        if points is not None and not from_prior and not metric.fits:
+            names = get_names(datasets(source.removeprefix("data.")))
+            points = reorder(points, names, get_names(datasets("test")))
         value = math.nan if points is None else metric.score(points, from_prior)
         if points is not None and math.isnan(value):
             note = "a scored keypoint is not annotated in any frame of data.fit"
@@ -142,10 +146,12 @@ def _describe_protocol(
     frames_cfg = test_cfg.get("frame_dataset", test_cfg)
     # the outer dataset chooses the source of each frame, which only matters for rendered images
     needs_images = set(metric.reads) != {"landmarks"}
+    settings = [metric_cfg, test_cfg["type"] if needs_images else ""]
+    settings += getattr(metric, "_unpaired_labels", ())
     return {
         "metric": metric_cfg,
         "data": {"type": frames_cfg["type"], "split": frames_cfg.get("split")},
-        "digest": leakage.digest([metric_cfg, test_cfg["type"] if needs_images else ""]),
+        "digest": leakage.digest(settings),
     }
 
 

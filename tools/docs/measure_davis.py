@@ -126,10 +126,10 @@ def _read_propagated(fit_folder: Path, num_frames: int) -> Array:
     return np.stack(columns, axis=1).reshape(num_frames, -1, 2)
 
 
-TASKS = {  # the function, its clips, and the entry that holds its scores
-    "masks": (measure_masks, TUNING_CLIPS + OTHER_CLIPS, "discovery-pose"),
-    "landmarks": (measure_landmarks, CLIPS_WITH_JOINTS, "discovery-pose"),
-    "one-label": (measure_one_label, CLIPS_WITH_JOINTS, "named-ensemble-v2"),
+TASKS = {  # the function, its clips, the entry that holds its scores, and what they are of
+    "masks": (measure_masks, TUNING_CLIPS + OTHER_CLIPS, "discovery-pose", "prepare video"),
+    "landmarks": (measure_landmarks, CLIPS_WITH_JOINTS, "discovery-pose", "discovery_pose"),
+    "one-label": (measure_one_label, CLIPS_WITH_JOINTS, "named-ensemble-v2", "fit"),
 }
 
 
@@ -163,7 +163,7 @@ def main(words: Sequence[str] | None = None) -> None:
     args = parser.parse_args(words)
 
     for task in args.tasks:
-        measure, names, entry = TASKS[task]
+        measure, names, entry, model = TASKS[task]
         by_clip = {}
         for name in (name for name in names if name in (args.clips or names)):
             file = args.work / name / f"{task}.json"
@@ -172,7 +172,8 @@ def main(words: Sequence[str] | None = None) -> None:
                 file.write_text(json.dumps(scores), "utf-8")
             by_clip[name] = json.loads(file.read_bytes())
             print(name, by_clip[name])
-        report(entry, list(average_clips(by_clip)), record=args.record)
+        records = [score | {"model": model} for score in average_clips(by_clip)]
+        report(entry, records, record=args.record)
 
 
 if __name__ == "__main__":

@@ -24,6 +24,7 @@ import registry
 import zoo
 from registry.type_aliases import Array
 
+COMMAND = "python tools/docs/measure_mafl.py CELEBA"
 CONFIG = "factorized_mafl"
 PAPERS_METHOD = {
     "face_box": None,
@@ -108,7 +109,9 @@ def main() -> None:
         baselines = {f"{HOG_BASELINE} of {crop}": score_hog(*build_faces(options))}
         runs = errors[name].mean(axis=1)
         score = summarize("mafl", runs, decimals=2, start=start.mean(), baselines=baselines)
-        scores.append(score | {"setting": setting} if setting else score)
+        score["pretrained"] = "ResNet-18 in the losses"
+        score["command"] = f"{COMMAND} --variants {name} --seeds {args.seeds}"
+        scores.append(score | {"setting": setting, "kind": "small"} if setting else score)
     report("factorized-mafl", scores, record=args.record)
     for first, second in combinations(errors, 2):
         differences = errors[second] - errors[first]

@@ -51,7 +51,7 @@ def report(entry: str, scores: Sequence[Score], *, record: bool, index: Path = I
     rows = {_key(row): row for row in json.loads(text)["entries"][entry].get("scores", ())}
     for score in scores:
         earlier = rows.get(_key(score), {})
-        rows[_key(score)] = score | {k: v for k, v in earlier.items() if k not in MEASURED_KEYS}
+        rows[_key(score)] = {k: v for k, v in earlier.items() if k not in MEASURED_KEYS} | score
     lines = ",\n".join(" " * 8 + json.dumps(row, ensure_ascii=False) for row in rows.values())
 
     first = text.index(f'\n    "{entry}": {{', text.index('\n  "entries": {'))

@@ -5,12 +5,12 @@ from __future__ import annotations
 # The guides name no other configs.
 RECOMMENDED_CONFIGS = {
     "discovery_pose": "Finds landmarks and a skeleton on the subject of any clip.",
-    "factorized_clip": "Also learns its mask and background, and draws it in other poses.",
+    "factorized_clip": "Also learns a mask and a background, and redraws the subject's pose.",
     "factorized_video": "Finds landmarks in clips, from random weights.",
     "factorized_photos": "Finds landmarks in photographs, from random weights.",
-    "keypointgan_frames": "Learns named keypoints from clips, and poses of other individuals.",
+    "keypointgan_frames": "Learns named keypoints from clips plus other individuals' poses.",
     "unpaired_frames": "Learns them from photographs, or if the poses vary widely.",
-    "fomm_video_warp": "Animates a picture, after learning from clips of such subjects.",
+    "fomm_video_warp": "Animates a picture, after learning from clips of similar subjects.",
     "forecast_subject": "Continues a clip of one person before a still camera.",
     "keypointgan_puppets": "Tries KeypointGAN on generated figures, with no download.",
     "factorized_puppets": "Tries the factorized model, or a part of your own, on such figures.",

@@ -137,6 +137,8 @@ def score(
             f"nothing to evaluate: {reason}. Give test data with --data, or evaluate with "
             "--without-labels."
         )
+    if model.keypoints["semantics"] == "annotated":  # the config's data may be others by now
+        cfg["keypoint_names"] = model.keypoints["names"]
     selection = run.checkpoint.stem if run is not None else name
     cache_dir = None if landmarks is None else Path(landmarks)
     with leave_together():

@@ -22,6 +22,7 @@ from registry.contract import Batch, Landmarks, Layers, MissingFieldError, Outpu
 from registry.data.loader import iter_batches, to_batch
 from registry.evaluation.batch_loop import copy_metric
 from registry.evaluation.evaluator import evaluate
+from registry.evaluation.keypoint_names import pair_names, reorder
 from registry.io.external_weights import read_weights
 from registry.training.job import Job
 
@@ -618,7 +619,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
     metric = SimpleNamespace(
         fits=False, higher_is_better=higher, compute=lambda: {"value": next(scores), "unit": "%"}
     )
-    monkeypatch.setattr(validation, "build_metrics", lambda cfg: {"m": metric})
+    monkeypatch.setattr(validation, "build_split_metrics", lambda *a: ({"m": metric}, []))
     monkeypatch.setattr(validation, "score_predictors", lambda *a: {"trained": {"m": metric}})
     monkeypatch.setattr(validation, "make_predictor", lambda *a: None)
     (tmp_path / "scalars.jsonl").write_text('{"loss": 1.0}\n{"iteration": 1, "val_m": 50.0}\n')
@@ -772,9 +773,9 @@ def test_copies_of_a_metric_share_its_network():
     assert m.values == second.values == []
 
 
-def test_named_keypoints_are_scored_against_the_labels_of_their_names():
+def test_named_keypoints_are_scored_against_the_labels_of_their_names(monkeypatch):
     data = {"test": CONFIG["data"]["test"], "prior": {**CONFIG["data"]["fit"], "num_keypoints": 3}}
-    first, second = build(data["test"], "test", "datasets").keypoint_names
+    monkeypatch.setattr("registry.evaluation.evaluator.get_names", lambda _: ("nose", "ear"))
     pipeline = build_model(CONFIG)
 
     def score(names, **arguments):
@@ -782,10 +783,21 @@ def test_named_keypoints_are_scored_against_the_labels_of_their_names():
         cfg = {**CONFIG, "data": data, "evaluate": dict(metrics=metrics), "keypoint_names": names}
         return evaluate(pipeline, cfg, "last")[0]
 
-    by_name, by_index = score([second, "tail", first]), score((), landmarks=(2, 0))
+    by_name, by_index = score(["ear", "tail", "nose"]), score((), landmarks=(2, 0))
     assert by_name["value"] == by_index["value"] != score((), landmarks=(0, 2))["value"]
     assert by_name["baselines"] == by_index["baselines"]
     assert by_name["left_out"][0].endswith("only data.test has: tail")
+
+
+def test_points_are_reordered_by_their_names():
+    points = np.array([[(1.0, 2.0), (3.0, 4.0)]])
+    found = reorder(points, ("nose", "tail"), ("tail", "ear", "nose"))
+    np.testing.assert_array_equal(found, [[(3, 4), (np.nan, np.nan), (1, 2)]])
+
+
+def test_numbers_that_count_from_another_start_keep_their_order():
+    assert pair_names(("0", "1", "2"), ("1", "2", "3")) is None
+    assert pair_names(("p0", "p10", "p2"), ("p0", "p2", "p10")) == ([0, 2, 1], [0, 1, 2])
 
 
 def test_the_mean_of_a_prior_stands_for_landmarks():
