@@ -161,7 +161,7 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     entries = zoo.list(["factorized-upper-body", "new-flies"])
     filled = generator("catalogue_tables").fill_score_tables(f"{page}<!-- end -->", entries)
     assert "old" not in filled
-    assert "| `new-flies` | 90.5 | 30.5 | its size |\n| `factorized-upper-body` | 75.9 (" in filled
+    assert "| `new-flies` | 90.5 | 30.5 |  | its size |\n| `factorized-upper-body` | 75.9" in filled
     assert "| baseline: mean pose | 27.4 |" in filled
     assert "our design | **90.5** | 30.5 | 70.5 (own) | nothing | its size |" in filled
 
