@@ -97,12 +97,13 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
         return None
     columns = {"source": batch.source, "driving": batch.driving, "target": batch.target}
     columns |= {"second view": batch.warped, "scene": batch.scene}
-    target_is_driving = batch.target is not None and torch.equal(batch.target, batch.driving)
     visible_columns: dict[str, Any] = {
         name: images[:rows]
         for name, images in columns.items()
-        if images is not None and not (target_is_driving and name == "target")
+        if images is not None and (name == "driving" or not torch.equal(images, batch.driving))
     }
+    if len(visible_columns) == 1:  # a supervised model has no source to tell it from
+        visible_columns = {"image": visible_columns["driving"]}
     size = batch.driving.shape[-2:]
     scale, aspect = max(1, 160 // size[1]), pixel_aspect(batch)
     if batch.poses is not None:  # shows whether the prior matches the subjects in size and position

@@ -158,6 +158,7 @@ def workspace(tmp_path, monkeypatch):
     for clip, name in enumerate(("clip.mp4", "clips/one.mp4", "clips/two.mp4")):
         Path(name).parent.mkdir(exist_ok=True)
         write_video(name, [frame(16 * clip + t) for t in range(12)], 25)
+    Path("mouse.mp4").write_bytes(Path("clip.mp4").read_bytes())
     for folder in ("frames", "photos"):
         Path(folder).mkdir()
         for i in range(8):

@@ -185,7 +185,7 @@ def _translate_error(
     if status in (401, 403):
         return AccessError(
             f"{endpoint} refuses access to {repo_id} for {_describe_account(token)} "
-            f"(status {status}){reason}. To use another token, run `hf auth login`."
+            f"(status {status}){reason}. To set a token, run `hf auth login`."
         )
     if status == 412:
         return PublishConflictError(f"{repo_id} has changed in the meantime.")

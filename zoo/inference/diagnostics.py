@@ -124,7 +124,8 @@ class Diagnostics:
                 "{name} needs labels: its mean score is {mean}, and this model expects at least "
                 "{least}. Add it to the model's dataset with `keypoint-zoo prepare video {path} "
                 "--out DATA`, label the frames that `keypoint-zoo annotate DATA --model MODEL` "
-                "proposes, then run `keypoint-zoo fit DATA --init MODEL`."
+                "proposes, then run `keypoint-zoo fit DATA --init MODEL`. MODEL is this model, and "
+                "DATA is the folder of its dataset, or a new folder."
             )
             finding = Finding(
                 "needs_labels",

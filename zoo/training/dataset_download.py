@@ -128,8 +128,8 @@ def _ask_consent(archive: Archive, root: Path, has_consent: bool) -> None:
             return
     reason = "nothing was downloaded." if is_terminal else f"{offer} (untested)."
     raise ConfigError(
-        f"{reason} To accept the terms and fetch it, add --download. If you have it already, link "
-        "that folder to it. To try the config without it, add --rehearse."
+        f"{reason} To accept the terms and fetch it, add --download. If you have it already, give "
+        "its folder with --data. To try the config without it, add --rehearse."
     )
 
 

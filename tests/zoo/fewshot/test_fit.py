@@ -633,6 +633,8 @@ def test_the_result_is_a_run_that_train_continues_and_fit_then_leaves_alone(
     out = shutil.copytree(fitted.folder, tmp_path / "named")
     run = out / model
     assert all((run / name).is_file() for name in ("log.txt", "curve.png", "training.png"))
+    height, width = cv2.imread(str(run / "training.png")).shape[:2]
+    assert height // width == 6  # six crops, and no second column that repeats them
     args = [str(run / "config.json"), "--work-dir", str(run), "--resume"]
     assert main(["train", *args, "--cfg-options", "train.iterations=2"]) == 0
     old, new = zoo.load(fitted.folder / model), zoo.load(run)
