@@ -3,8 +3,8 @@
     python tools/docs/measure_davis.py DAVIS BADJA [--tasks ...] [--clips ...] [--record]
 
 DAVIS is the unpacked DAVIS 2016, and BADJA a clone of github.com/benjiebob/BADJA. Each clip becomes
-a video that goes through the README's functions with their defaults. All of it takes about an
-hour and a half on one core. Repeating the command keeps what is finished.
+a video that goes through the README's functions with their defaults. All of it takes about two
+hours on one core. Repeating the command keeps what is finished.
 """
 
 from __future__ import annotations
