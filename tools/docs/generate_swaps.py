@@ -25,8 +25,8 @@ their name alone, with the config's own losses. A part that *needs* an argument 
 because only you can choose its value. A part that fits none of the configs is left out.
 `keypoint-zoo components --config CONFIG SLOT` does the same for any config, and gives the reasons.
 
-A part that fits need not learn well. The [results](../results/papers.md#swapped-parts) have a
-sample.
+A part that fits need not learn well.
+One with its paper's full width may be too slow for a small config.
 """
 
 
