@@ -102,7 +102,7 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
         for name, images in columns.items()
         if images is not None and (name == "driving" or not torch.equal(images, batch.driving))
     }
-    if len(visible_columns) == 1:  # a supervised model has no source to tell it from
+    if len(visible_columns) == 1:  # "driving" means nothing without a source
         visible_columns = {"image": visible_columns["driving"]}
     size = batch.driving.shape[-2:]
     scale, aspect = max(1, 160 // size[1]), pixel_aspect(batch)
