@@ -112,7 +112,7 @@ def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
         row = {
             "score": f"[{score['dataset']}]({score['source']}): {metric}",
             "model": f"{_label(entry, score)}, {design}",
-            "result": f"**{score['value']}**" + (f" ({runs})" if runs else ""),
+            "result": str(score["value"]) + (f" ({runs})" if runs else ""),
             "start": str(score.get("start", "")),
             "strongest baseline": overview.describe_best_baseline(score),
             "pretrained": score.get("pretrained", "nothing"),

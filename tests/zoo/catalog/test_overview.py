@@ -163,7 +163,7 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     assert "old" not in filled
     assert "| `new-flies` | 90.5 | 30.5 |  | its size |\n| `factorized-upper-body` | 75.9" in filled
     assert "| baseline: mean pose | 27.4 |" in filled
-    assert "our design | **90.5** | 30.5 | 70.5 (own) | nothing | its size |" in filled
+    assert "our design | 90.5 | 30.5 | 70.5 (own) | nothing | its size |" in filled
 
 
 def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys, generator):
@@ -172,8 +172,8 @@ def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys
     page = "<!-- scores: signers -->\n<!-- end -->\n"
     page += "<!-- headline: new-flies:signers -->\n<!-- end -->"
     filled = generator("catalogue_tables").fill_score_tables(page, zoo.list(["new-flies"]))
-    assert "| 70.5 (3 runs: 60.5 to 80.5) |" in filled
-    assert "| **70.5** (3 runs: 60.5 to 80.5) |" in filled
+    assert "`new-flies` | 70.5 (3 runs: 60.5 to 80.5) |" in filled
+    assert "our design | 70.5 (3 runs: 60.5 to 80.5) |" in filled
 
 
 def test_a_score_above_all_its_runs_is_refused():
