@@ -35,24 +35,36 @@ def compute_golden(
         preprocess: the section of that name in config.json.
         prepare: the ``Preprocess`` that this section describes; None leaves that stage out.
     """
-    from torch.utils.flop_counter import FlopCounterMode
-
     image_size = preprocess["image_size"]
     inputs = _make_inputs(model, image_size or 64)
     outputs = {f"output.{k}": v for k, v in _run_stages(model, inputs).items()}
     landmarks = probe_landmarks(model, image_size)
-    flops = None
-    if hasattr(model, "predict"):
-        with FlopCounterMode(display=False) as counter:
-            probe_landmarks(model, image_size)
-        flops = int(counter.get_total_flops())
-        flops = flops if flops >= MIN_FLOPS else None
+    flops = _count_flops(model, image_size) if hasattr(model, "predict") else None
     golden = {**{f"input.{k}": v for k, v in inputs.items()}, **outputs}
     if prepare is not None and preprocess.get("crop") is None and "poses" not in inputs:
         photo = next(iter(inputs.values())).flatten(0, -4)[0, :, :21, :29].permute(1, 2, 0)
         golden["photo"] = photo.contiguous()
         golden["output.preprocess"] = _subsample(prepare(golden["photo"].numpy()).images)
     return golden, landmarks, flops
+
+
+def _count_flops(model: Any, image_size: ImageSize | None) -> int | None:
+    """Return the FLOPs of one prediction; None if the model computes next to nothing for it."""
+    from torch.utils.flop_counter import FlopCounterMode
+
+    # The counter fails if a module takes or returns a view of a trainable parameter, such as an
+    # expanded token: without gradients, that view asks for one but has no gradient function.
+    trainable = [parameter for parameter in model.parameters() if parameter.requires_grad]
+    for parameter in trainable:
+        parameter.requires_grad_(False)
+    try:
+        with FlopCounterMode(display=False) as counter:
+            probe_landmarks(model, image_size)
+    finally:
+        for parameter in trainable:
+            parameter.requires_grad_(True)
+    flops = int(counter.get_total_flops())
+    return flops if flops >= MIN_FLOPS else None
 
 
 def _subsample(value: Tensor) -> Tensor:

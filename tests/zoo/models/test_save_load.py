@@ -116,6 +116,18 @@ def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     assert max(report.differences.values()) == 0
 
 
+@pytest.mark.slow
+def test_a_model_that_returns_a_view_of_its_parameter_is_saved_and_still_trains(tmp_path):
+    flops = []
+    for scale in (5.0, None):  # without a scale, the references are the parameter itself
+        cfg = load_config("dve_puppets", {"model.bottleneck.scale": scale})
+        model = shaken(cfg)
+        folder = zoo.save(model, tmp_path / str(scale), name="dve", license="mit", cfg=cfg)
+        assert all(parameter.requires_grad for parameter in model.parameters())
+        flops.append(zoo.info(folder).flops)
+    assert flops[0] == flops[1] > 1e6
+
+
 class NoInitialValues(torch.overrides.TorchFunctionMode):
     """Skips what only fills a tensor: on the meta device, torch emulates that slowly in Python."""
 
