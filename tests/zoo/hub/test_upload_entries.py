@@ -89,12 +89,15 @@ def test_the_zoo_is_published_and_loads_by_name_from_an_empty_cache(hub, client,
 
     cache = tmp_path / "empty"
     for name in TRANSFERRED:
-        assert hub.content(f"alice/{name}") == folder_content(BUNDLED[name])
+        uploaded, bundled = hub.content(f"alice/{name}"), folder_content(BUNDLED[name])
+        changed = {file for file in uploaded | bundled if uploaded.get(file) != bundled.get(file)}
+        assert changed == {"README.md", "manifest.json"}  # the card names its repository
+        assert f'zoo.load("hf:alice/{name}")' in uploaded["README.md"].decode()
         assert client.fail("zoo.info", BUNDLED[name]).text.endswith("is bundled")
         loaded = client("load", name, namespace="alice", cache_dir=cache)
         assert loaded["origin"] == f"hf:alice/{name}@{rows[name]['commit'][:8]}"
         assert Path(loaded["root"]).is_relative_to(cache)
-        assert folder_content(Path(loaded["root"])) == folder_content(BUNDLED[name])
+        assert folder_content(Path(loaded["root"])) == uploaded
         assert hub.requests(f"alice/{name}/xet-read-token")
 
 
