@@ -40,8 +40,19 @@ def run_inference(model: Any, function: Callable[..., Any], /, *args: Any, **kwa
             return function(*args, **kwargs)
 
 
+def _run_method(model: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Like :func:`run_inference`, but a model in evaluation mode keeps the modes of its parts.
+
+    Its user may have set one to training mode, to sample its dropout or to tune that part alone.
+    """
+    if model.training:
+        return run_inference(model, function, *args, **kwargs)
+    with autocast_to_weights(model):
+        return function(*args, **kwargs)
+
+
 def wrap_inference_methods(pipeline_class: type) -> dict[str, Any]:
-    """Return a class's `INFERENCE_METHODS`, which then go through :func:`run_inference`.
+    """Return a class's `INFERENCE_METHODS`, which then leave the model's training mode.
 
     A user's own methods are left out, since they may serve the training under such a name.
     """
@@ -58,15 +69,15 @@ def wrap_inference_methods(pipeline_class: type) -> dict[str, Any]:
 def _wrap(pipeline_class: type, name: str) -> Callable[..., Any]:
     @wraps(getattr(pipeline_class, name))
     def method(self: nn.Module, *args: Any, **kwargs: Any) -> Any:
-        result = run_inference(self, getattr(pipeline_class, name), self, *args, **kwargs)
+        result = _run_method(self, getattr(pipeline_class, name), self, *args, **kwargs)
         # Some methods leave their work to a function or a generator that they return.
         if inspect.isfunction(result):
-            return partial(run_inference, self, result)
+            return partial(_run_method, self, result)
         return _iterate(self, result) if inspect.isgenerator(result) else result
 
     return method
 
 
 def _iterate(model: nn.Module, frames: Iterator[Any]) -> Iterator[Any]:
-    while (frame := run_inference(model, next, frames, None)) is not None:
+    while (frame := _run_method(model, next, frames, None)) is not None:
         yield frame

@@ -103,6 +103,22 @@ def test_predicting_in_training_mode_changes_nothing(name, tmp_path):
     assert_close(model.state_dict(), state, atol=0, rtol=0)
 
 
+def test_a_part_that_alone_is_in_training_mode_draws_in_it_but_never_predicts_in_it():
+    model, images = load("factorized-puppets")
+    modes = []
+
+    def record_mode(module, *_):
+        modes.append(module.training)
+
+    model.decoder.train().register_forward_hook(record_mode)
+    model.reconstruct(images, images)
+    assert set(modes) == {True}
+    modes.clear()
+    model.encoder.train().register_forward_hook(record_mode)
+    model.predict(images)
+    assert set(modes) == {False}
+
+
 class MeanColour(BasePipeline):
     """A user's pipeline without annotations, whose point is twice the mean red and green."""
 
