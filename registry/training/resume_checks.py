@@ -22,7 +22,8 @@ from registry.io.run_record import read_run_record
 from registry.training.optim.lr_schedule import lr_factor
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
-# Keys of the train section that must not change when a run is resumed.
+# Keys of the train section that must not change when a run is resumed. Of muon, only
+# whether it is on matters: its factor is a learning rate, and those may change.
 FIXED_ON_RESUME = ("batch_size", "seed", "ema", "muon")
 # Keys of the train section that are ignored when finished runs are compared.
 RUNTIME_SETTINGS = (
@@ -76,6 +77,8 @@ def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any
         if field.name in FIXED_ON_RESUME or (whole_run and field.name not in RUNTIME_SETTINGS):
             default = field.default if field.default_factory is MISSING else field.default_factory()
             values[f"train.{field.name}"] = settings.get(field.name, default)
+    if not whole_run:
+        values["train.muon"] = bool(values["train.muon"])
     return dict(json.loads(json.dumps(values)))
 
 
@@ -121,14 +124,15 @@ def check_resumable(
             f"{file} was trained with a different {changed}. Resume with its own config "
             f"({work_dir}/config.json), or start a new run in another --work-dir."
         )
-    old_lr, new_lr = (
-        get_optimizer_config(config).get("lr") or dict(config.get("train") or {}).get("lr")
-        for config in (saved_cfg, cfg)
-    )
-    if old_lr != new_lr:
+    old_rates = _get_rates(saved_cfg)
+    changes = [
+        f"{name} was {old_rates[name]} up to iteration {iteration}, and is {rate} from there on"
+        for name, rate in _get_rates(cfg).items()
+        if rate != old_rates[name]
+    ]
+    if changes:
         return (
-            f"the learning rate was {old_lr} up to iteration {iteration}, and is {new_lr} from "
-            f"there on, before its schedule. {work_dir}/config.json now has the new one"
+            f"{'; '.join(changes)}, before its schedule. {work_dir}/config.json now has the new one"
         )
     schedulers = [
         as_list(runner_settings(config).get("param_scheduler")) for config in (saved_cfg, cfg)
@@ -148,6 +152,15 @@ def check_resumable(
         f"{100 * new_factor:.3g} % of train.lr"
     )
     return note if new_factor == old_factor else f"{note} instead of {100 * old_factor:.3g} %"
+
+
+def _get_rates(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the learning rate and Muon's multiple of it, by their names in messages."""
+    optimizer, train = get_optimizer_config(cfg), dict(cfg.get("train") or {})
+    return {
+        "the learning rate": optimizer.get("lr") or train.get("lr"),
+        "train.muon": None if optimizer else train.get("muon") or None,
+    }
 
 
 def check_optimizer_state(

@@ -12,6 +12,7 @@ from torch import nn
 import registry
 import zoo
 from registry.build import build_model
+from registry.errors import ConfigError
 from registry.io import checkpoint
 from tests.support.runs import THREE_POINTS, write_config
 from zoo.errors import ZooError
@@ -99,6 +100,22 @@ def test_a_run_starts_from_another_and_says_if_it_resumes_at_another_rate(job, t
     registry.train(longer, tmp_path / "run", resume="auto")
     log = (tmp_path / "run/log.txt").read_text()
     assert "the learning rate was 0.001 up to iteration 2, and is 0.5" in log
+
+
+@pytest.mark.slow
+def test_muon_resumes_with_another_factor_but_cannot_be_switched_off(job, tmp_path):
+    folder = tmp_path / "muon"
+
+    def train(iterations, factor):
+        options = {"train.iterations": iterations, "train.muon": factor}
+        return registry.train(registry.load_config(job.cfg, options), folder, resume="auto")
+
+    before = train(2, 5.0).evaluated().encoder.layers[0].weight.detach().clone()
+    with pytest.raises(ConfigError, match=r"a different train\.muon"):
+        train(3, None)
+    after = train(3, 1e-9).evaluated().encoder.layers[0].weight.detach()
+    torch.testing.assert_close(after, before, atol=1e-8, rtol=0)
+    assert "train.muon was 5.0 up to iteration 2, and is 1e-09" in (folder / "log.txt").read_text()
 
 
 @pytest.mark.slow

@@ -52,7 +52,7 @@ def _run_method(model: Any, function: Callable[..., Any], /, *args: Any, **kwarg
 
 
 def wrap_inference_methods(pipeline_class: type) -> dict[str, Any]:
-    """Return a class's `INFERENCE_METHODS`, which then leave the model's training mode.
+    """Return a class's `INFERENCE_METHODS`, wrapped to evaluate a model that is in training mode.
 
     A user's own methods are left out, since they may serve the training under such a name.
     """
