@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial, wraps
 from typing import Any
 
@@ -31,10 +31,27 @@ def autocast_to_weights(model: nn.Module) -> AbstractContextManager[Any]:
     return torch.autocast(parameter.device.type, parameter.dtype)
 
 
+@contextmanager
+def keep_modes(model: Any) -> Iterator[None]:
+    """Let the inference methods that a model calls on itself leave its parts in their modes."""
+    if model._keeps_modes or not _has_training_part(model):
+        yield
+        return
+    model._keeps_modes = True
+    try:
+        yield
+    finally:
+        model._keeps_modes = False
+
+
+def _has_training_part(model: nn.Module) -> bool:
+    return any(part.training for part in model.modules())
+
+
 def run_inference(model: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-    """Call a function with a model in evaluation mode, unless its training step is the caller."""
+    """Call a function with a model in evaluation mode, except within :func:`keep_modes`."""
     with autocast_to_weights(model):
-        if model._is_in_training_step or not any(part.training for part in model.modules()):
+        if model._keeps_modes or not _has_training_part(model):
             return function(*args, **kwargs)
         with eval_mode(model):
             return function(*args, **kwargs)
@@ -47,7 +64,7 @@ def _run_method(model: Any, function: Callable[..., Any], /, *args: Any, **kwarg
     """
     if model.training:
         return run_inference(model, function, *args, **kwargs)
-    with autocast_to_weights(model):
+    with autocast_to_weights(model), keep_modes(model):
         return function(*args, **kwargs)
 
 

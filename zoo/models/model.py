@@ -30,7 +30,12 @@ from registry.pickles import fills_old_pickles
 from registry.protocols import TopDownModel, with_defaults
 from zoo._compat.top_down import undeclared_members
 from zoo.catalog.entry import Entry
-from zoo.models.inference_methods import autocast_to_weights, run_inference, wrap_inference_methods
+from zoo.models.inference_methods import (
+    autocast_to_weights,
+    keep_modes,
+    run_inference,
+    wrap_inference_methods,
+)
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages
 from zoo.package.reader import Package
 
@@ -91,7 +96,7 @@ class Model(nn.Module):
     frames: int
     _records_overrides: bool = False  # whether ``overrides`` is ours, and not the pipeline's
     _takes_only_batches: ClassVar[bool] = False
-    _is_in_training_step: bool = False
+    _keeps_modes: bool = False
     _weights_file: Path | None = None  # that it was loaded from; None if it was only built
 
     if TYPE_CHECKING:  # the other methods and the submodules depend on the pipeline
@@ -153,13 +158,10 @@ class Model(nn.Module):
             return _find_points(self, batch, *args, **kwargs)
 
     def _call_pipeline_forward(self, *args: Any, **kwargs: Any) -> Any:
-        if not self.training or self._is_in_training_step:
+        if not self.training:
             return super().forward(*args, **kwargs)
-        self._is_in_training_step = True
-        try:
+        with keep_modes(self):
             return super().forward(*args, **kwargs)
-        finally:
-            self._is_in_training_step = False
 
     def predict(self, images: Images | PreprocessedImages | Tensor, **options: Any) -> Outputs:
         """Run the network on images as they are; :func:`zoo.predict` gives points in pixels.

@@ -115,6 +115,9 @@ def test_a_part_that_alone_is_in_training_mode_draws_in_it_but_never_predicts_in
     assert set(modes) == {True}
     modes.clear()
     model.encoder.train().register_forward_hook(record_mode)
+    model.reconstruct(images, images)  # it finds the pose through predict
+    assert set(modes) == {True}
+    modes.clear()
     model.predict(images)
     assert set(modes) == {False}
 
