@@ -82,7 +82,9 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
         provenance.check_owner(stage.work_dir, stage.command, "--work-dir")
     if file is not None and not is_recipe(stage.cfg):  # a checkpoint replaces the initial weights
         state = checkpoint.load(file)
-        is_current = read_run_record(state, file.parent).is_current
+        record = read_run_record(state, file.parent)
+        # a run of another file, such as a copy of an old config, may have former settings
+        is_current = record.is_current and stage.name in (None, record.config)
         stage.cfg, notes = config_to_resume(stage.cfg, state, is_current)
         for note in notes:
             stage.say(note)

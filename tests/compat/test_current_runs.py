@@ -13,6 +13,7 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.provenance import RELEASE
 from registry.io.run_record import RECORD_KEY, RunRecord
+from registry.training.stages import Stage, list_stages
 from zoo.fewshot import settings
 from zoo.fewshot.recipe import PIXELS
 from zoo.training import part_training, sweep
@@ -35,6 +36,17 @@ def test_a_part_begins_again(configs, release, tmp_path, monkeypatch):
     monkeypatch.setattr(part_training, "train", MagicMock())
     part_training.train_part(changed, tmp_path, "encoder", None)
     assert (tmp_path / "last.pth").exists() == (release is None)
+
+
+@pytest.mark.parametrize("begun_with", ["discovery_frames", "copy_of_an_old_config"])
+def test_a_run_of_another_file_keeps_its_settings(configs, release, begun_with, tmp_path):
+    stored, changed = configs
+    record = RunRecord(release=release, config=begun_with).to_json()
+    state = {"iteration": 1, "model": {}, "config": json.dumps(stored), RECORD_KEY: record}
+    checkpoint.save(state, tmp_path / "last.pth")
+    [stage] = list_stages(Stage(changed, tmp_path, tmp_path, name="discovery_frames"))
+    is_excused = release is None or begun_with == "copy_of_an_old_config"
+    assert stage.cfg["train"]["seed"] == (0 if is_excused else 1)
 
 
 def test_a_sweep_refuses_the_folder(configs, release, tmp_path):
