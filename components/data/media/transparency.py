@@ -24,15 +24,14 @@ from registry.runtime.progress import write_line
 
 Colour = tuple[int, int, int]
 
-ALPHA_MODES = ("RGBA", "RGBa", "LA", "La", "PA")
 OPAQUE = 255
 MAX_MEAN_DIFFERENCE = 0.5  # grey levels; blending changes the soft edges of a cut-out this little
 
 
 def to_rgba(image: Image.Image) -> Frame | None:
     """Return an image upright as (H, W, 4) uint8; None if none of its pixels is transparent."""
-    has_alpha = image.mode in ALPHA_MODES or "transparency" in image.info
-    if not has_alpha or image.mode.startswith(("I", "F")):  # Pillow would clip these to 8 bits
+    is_deep = image.mode.startswith(("I", "F"))  # Pillow would clip these to 8 bits
+    if is_deep or not image.has_transparency_data:
         return None
     rgba = np.asarray(ImageOps.exif_transpose(image).convert("RGBA"))
     return rgba if rgba[..., 3].min() < OPAQUE else None

@@ -125,7 +125,9 @@ def _quantize(frame: Frame) -> Image.Image:
     """Return a frame as an image with a palette of 256 colours."""
     # a subsample of the pixels suffices to choose the palette
     step = 1 + math.isqrt(frame.shape[0] * frame.shape[1] // PALETTE_PIXELS)
-    palette = Image.fromarray(frame[::step, ::step]).quantize(256)
+    sample = Image.fromarray(frame[::step, ::step])
+    # the octree, which is Pillow's default since 13.1, leaves a grey video only 16 levels
+    palette = sample.quantize(256, Image.Quantize.MEDIANCUT)
     image = Image.fromarray(frame).quantize(palette=palette, dither=Image.Dither.NONE)
     # Pillow looks colours up by their upper six bits, which would turn a white background grey.
     # So each entry becomes the mean of the pixels that it was given.

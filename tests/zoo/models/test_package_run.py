@@ -242,6 +242,14 @@ def test_previews_of_photographs_are_not_published_unasked(finished, tmp_path):
         assert image.convert("RGB").getpixel((5, 5)) == (255, 0, 0)
 
 
+def test_a_preview_keeps_its_levels_of_grey_though_one_is_transparent(tmp_path):
+    ramp = np.arange(256, dtype=np.uint8)[None].repeat(4, axis=0)
+    Image.fromarray(ramp).convert("RGB").save(tmp_path / "ramp.png", transparency=(9, 9, 9))
+    actual = run_history._make_preview(tmp_path, tmp_path / "ramp.png", {})
+    with Image.open(io.BytesIO(actual["preview.png"])) as image:
+        np.testing.assert_array_equal(image.convert("L"), ramp)
+
+
 def inside(tool, *words, monkeypatch):
     """Run a tool in this process, without the seconds that importing torch takes."""
     monkeypatch.setattr(sys, "argv", [tool, *map(str, words)])

@@ -335,9 +335,11 @@ def _stack_frames(animation: Path, count: int = 3) -> Image.Image:
 def _encode_png(image: Image.Image) -> bytes:
     """Return a PNG, shrunk to at most ``MAX_PREVIEW_BYTES`` bytes; a synthetic one stays marked."""
     metadata = png_metadata() if image.info.get("Comment") == NOTE else None
+    image.info.pop("transparency", None)  # the median cut refuses a transparent colour
     while True:
         buffer = io.BytesIO()
-        image.quantize(256).save(buffer, "PNG", optimize=True, pnginfo=metadata)
+        quantized = image.quantize(256, Image.Quantize.MEDIANCUT)  # keeps the levels of grey
+        quantized.save(buffer, "PNG", optimize=True, pnginfo=metadata)
         if len(buffer.getvalue()) <= MAX_PREVIEW_BYTES:
             return buffer.getvalue()
         image = image.resize((image.width * 4 // 5, image.height * 4 // 5), Image.Resampling.BOX)
