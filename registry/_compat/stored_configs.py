@@ -51,7 +51,8 @@ def as_stored(cfg: Config, stored: Config, is_current: bool) -> tuple[Config, li
 
     Args:
         cfg, stored: resolved configs of the command and of the run.
-        is_current: as in the run's record. Only a start without downloads then explains a change.
+        is_current: the run's settings are known to be of this release. Only a start without
+            downloads then explains a change.
     """
     notes = []
     for restore in [with_stored_losses] if is_current else MESSAGES:

@@ -83,8 +83,9 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
     if file is not None and not is_recipe(stage.cfg):  # a checkpoint replaces the initial weights
         state = checkpoint.load(file)
         record = read_run_record(state, file.parent)
-        # a run of another file, such as a copy of an old config, may have former settings
-        is_current = record.is_current and stage.name in (None, record.config)
+        # a user's file may be a copy of an old version of the shipped config that is now named
+        may_be_copy = _is_shipped(stage.name) and not _is_shipped(record.config)
+        is_current = record.is_current and not may_be_copy
         stage.cfg, notes = config_to_resume(stage.cfg, state, is_current)
         for note in notes:
             stage.say(note)
@@ -149,6 +150,11 @@ def _get_init_configs(cfg: Config) -> dict[str, Config]:
 def _read_config(folder: Path) -> Config | None:
     file = folder / "config.json"
     return json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
+
+
+def _is_shipped(name: str | None) -> bool:
+    """Return whether a run's config is a shipped one; the name of a user's file has a suffix."""
+    return name is not None and not Path(name).suffix
 
 
 def _trains_alike(stored: Config, cfg: Config, is_current: bool) -> bool:

@@ -38,14 +38,25 @@ def test_a_part_begins_again(configs, release, tmp_path, monkeypatch):
     assert (tmp_path / "last.pth").exists() == (release is None)
 
 
-@pytest.mark.parametrize("begun_with", ["discovery_frames", "copy_of_an_old_config"])
-def test_a_run_of_another_file_keeps_its_settings(configs, release, begun_with, tmp_path):
+@pytest.mark.parametrize(
+    ("begun_with", "named", "may_be_copy"),
+    [
+        ("copy.py", "discovery_frames", True),
+        ("discovery_frames", "discovery_frames", False),
+        ("discovery_frames", "mine.py", False),
+        ("a.py", "b.py", False),
+        ("a.py", None, False),
+    ],
+)
+def test_only_a_copy_of_a_shipped_config_keeps_its_settings(
+    configs, release, begun_with, named, may_be_copy, tmp_path
+):
     stored, changed = configs
     record = RunRecord(release=release, config=begun_with).to_json()
     state = {"iteration": 1, "model": {}, "config": json.dumps(stored), RECORD_KEY: record}
     checkpoint.save(state, tmp_path / "last.pth")
-    [stage] = list_stages(Stage(changed, tmp_path, tmp_path, name="discovery_frames"))
-    is_excused = release is None or begun_with == "copy_of_an_old_config"
+    [stage] = list_stages(Stage(changed, tmp_path, tmp_path, name=named))
+    is_excused = release is None or may_be_copy
     assert stage.cfg["train"]["seed"] == (0 if is_excused else 1)
 
 
