@@ -67,7 +67,7 @@ def _describe_patches(backbone: Pretrained, frame: Array, mask: Array) -> tuple[
     left, top, right, bottom = Image.fromarray(mask).getbbox()
     side = round(CROP_SCALE * max(right - left, bottom - top))
     corner = np.array([left + right - side, top + bottom - side]) // 2
-    box = (*corner, *(corner + side))
+    box = (*corner.tolist(), *(corner + side).tolist())  # Pillow refuses NumPy's integers
     crop = np.array(Image.fromarray(frame).crop(box).resize((INPUT_SIZE, INPUT_SIZE)))
     coverage = Image.fromarray(mask).convert("L").crop(box).resize((GRID_SIZE, GRID_SIZE))
     is_inside = np.asarray(coverage) > 255 / 2

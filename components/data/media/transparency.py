@@ -31,7 +31,8 @@ MAX_MEAN_DIFFERENCE = 0.5  # grey levels; blending changes the soft edges of a c
 def to_rgba(image: Image.Image) -> Frame | None:
     """Return an image upright as (H, W, 4) uint8; None if none of its pixels is transparent."""
     is_deep = image.mode.startswith(("I", "F"))  # Pillow would clip these to 8 bits
-    if is_deep or not image.has_transparency_data:
+    lacks_palette = image.mode == "P" and image.palette is None  # damaged; Pillow would assert
+    if is_deep or lacks_palette or not image.has_transparency_data:
         return None
     rgba = np.asarray(ImageOps.exif_transpose(image).convert("RGBA"))
     return rgba if rgba[..., 3].min() < OPAQUE else None

@@ -9,6 +9,7 @@ from PIL import Image, ImageCms
 
 from components.data.media.displayed import iter_displayed, read_displayed
 from components.data.media.images import image_size, read_image
+from components.data.media.transparency import read_rgba
 from zoo.cli import main
 
 pytestmark = pytest.mark.filterwarnings("always::UserWarning")
@@ -98,3 +99,11 @@ def test_each_command_doubts_unknown_and_squeezed_images(run, command):
     assert "unlike those that the model was trained on" in said
     assert "squeezed" not in said
     assert "128 x 64 pixels are squeezed" in run(command, Image.fromarray(noise))
+
+
+def test_a_png_that_has_lost_its_palette_is_not_transparent(tmp_path):
+    Image.new("P", (4, 4), (9, 9, 9)).save(file := tmp_path / "a.png")
+    data = file.read_bytes()
+    start, end = (data.index(chunk) - 4 for chunk in (b"PLTE", b"IDAT"))  # the length comes first
+    file.write_bytes(data[:start] + data[end:])
+    assert read_rgba(file) is None
