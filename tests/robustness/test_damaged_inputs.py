@@ -230,15 +230,17 @@ def test_a_gif_needs_no_control_blocks(tmp_path, num_removed):
 
 
 def test_a_gif_shows_white_where_it_is_transparent(tmp_path):
-    layers = np.zeros((2, 6, 6, 4), np.uint8)
-    layers[0, :3, :, :] = 200, 0, 0, 255
-    layers[1, :, :3, :] = 0, 0, 100, 255
+    colours = np.uint8([[0, 0, 0], [200, 0, 0], [0, 0, 100]])  # the first is transparent
+    layers = np.zeros((2, 6, 6), np.uint8)
+    layers[0, :3, :] = 1
+    layers[1, :, :3] = 2
     first, second = map(Image.fromarray, layers)
-    first.save(tmp_path / "a.gif", save_all=True, append_images=[second], disposal=2)
+    for image in (first, second):  # Pillow 11.1 loses the colours of a second frame in RGBA
+        image.putpalette(colours.tobytes())
+    options = dict(disposal=2, transparency=0, optimize=False)
+    first.save(tmp_path / "a.gif", save_all=True, append_images=[second], **options)
     shown = list(video.VideoReader(tmp_path / "a.gif"))
-    for found, layer in zip(shown, layers):
-        np.testing.assert_array_equal(found[layer[..., 3] > 0], layer[layer[..., 3] > 0][:, :3])
-        assert (found[layer[..., 3] == 0] == 255).all()
+    np.testing.assert_array_equal(shown, np.where(layers[..., None] > 0, colours[layers], 255))
 
 
 # images
