@@ -17,6 +17,7 @@ Framing = dict[str, Any]
 FRAMING_KEY = "preprocess"  # of a checkpoint
 CROP_KEY = "crop_at_inference"  # of the record, and of the section ``data``
 CROP_SIZE_KEY = "crop_size"  # of the record
+SUBJECT_KEY = "subject"  # of the record
 WHITE = (255, 255, 255)  # behind transparent pixels, unless a model has learned otherwise
 STORED = "stored"  # as a background: the colours that a file holds under its transparent pixels
 FIT_MODES = ("stretch", "pad", "crop")

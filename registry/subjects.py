@@ -21,6 +21,7 @@ from registry.type_aliases import Array
 Box = tuple[float, float, float, float]
 
 PROMPT_FORMS = "X,Y or LEFT,TOP,WIDTH,HEIGHT in pixels, with @FRAME for another frame than 0"
+UNKNOWN = "object"  # the class of a subject that no detector has named
 GIVEN_MASKS = "given masks"  # the supervision of the user's own files
 
 
@@ -84,7 +85,8 @@ class Candidate(NamedTuple):
     """A subject that the user can choose by its number.
 
     Attributes:
-        number: from 1 in each shot, the most prominent first.
+        number: from 1 in each shot, the most prominent first; 0 for a subject that only its class
+            or its place has chosen.
         label: what it seems to be, such as "dog".
         frame, box: where it was seen.
     """
@@ -135,6 +137,7 @@ class SubjectTrack:
         erase_others: is given the T frames, and yields them without the other subjects. Another
             process may call it, so it must be picklable.
         subject: its number from 1, which all tracks of one subject share; 0 if that is unknown.
+        candidate: what the finder has taken it for, if that knows classes.
     """
 
     start: int
@@ -143,11 +146,17 @@ class SubjectTrack:
     crops: Array | None = None
     erase_others: Callable[[Iterable[Any]], Iterator[Any]] | None = None
     subject: int = 0
+    candidate: Candidate | None = None
 
     @property
     def frames(self) -> range:
         """The numbers of its frames."""
         return range(self.start, self.start + len(self.boxes))
+
+    @property
+    def label(self) -> str:
+        """The class of its subject, such as "dog"; "object" if that is unknown."""
+        return self.candidate.label if self.candidate else UNKNOWN
 
 
 @opens_old_pickles
@@ -168,6 +177,7 @@ class Subjects:
         finder: the registered name of the finder, if it is another than the one that was asked.
         candidates: the subjects among which the finder has chosen, whether taken or not.
         supervision: the labels, or the models trained on labels, that the masks come from.
+        choice: the numbers or the place by which the user has chosen, as text.
     """
 
     tracks: Sequence[SubjectTrack] = ()
@@ -180,6 +190,7 @@ class Subjects:
     finder: str = ""
     candidates: Sequence[Candidate] = ()
     supervision: str = ""
+    choice: str = ""
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property, partial
-from itertools import groupby
 from typing import Any
 
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, follow_boxes
-from components.data.subjects.find import POINTING_HINT, find_selected, select_tracks
+from components.data.subjects.choice_checks import describe_unclear_choice
+from components.data.subjects.find import BOX_HINT, POINTING_HINT, find_selected, select_tracks
 from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import MAX_DENSE_KEYFRAMES, Keyframe, read_keyframes
 from components.data.subjects.shot_search import ShotSearch
-from components.data.subjects.survey import NUM_FRAMES, UNKNOWN, Survey
+from components.data.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
 from components.data.subjects.tracks import (
     describe_brief,
     describe_pieces,
@@ -31,7 +31,7 @@ from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.runtime.progress import progress_bar, write_line
-from registry.subjects import Box, Candidate, Subjects, SubjectTrack
+from registry.subjects import UNKNOWN, Box, Candidate, Subjects, SubjectTrack
 
 DETR = "hf:facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
 ANIMALS = ("bird", "cat", "dog", "horse", "sheep", "cow", "elephant", "bear", "zebra", "giraffe")
@@ -52,13 +52,15 @@ OFFLINE = (
 class Tracked:
     """Finds people and animals with DETR, and follows their masks with SAM 2.
 
-    It numbers the subjects of each shot, and takes the most prominent unless the user chooses.
+    It numbers the subjects of each shot, and takes the most prominent unless the user chooses by
+    number, class or place. A whole subject goes before one that the frame's border cuts.
     Where DETR knows none, the cues of ``detectors/features`` point at one. The networks run on
     keyframes, and optical flow carries the masks between them. Both have learned from labels, and
     are downloaded once (167 and 156 MB, Apache-2.0). Without them, ``detectors/auto`` serves.
 
     A static camera keeps the answer of ``detectors/motion`` if its picture is monochrome, if the
-    subjects are small, or if DETR does not know them, as with mice and flies.
+    subjects are small, or if DETR does not know them, as with mice and flies. It does not if the
+    user names a class, or if DETR sees the class that a model has learned.
 
     Args:
         detector, segmenter: a DETR and a SAM 2 in transformers' format, as
@@ -106,13 +108,19 @@ class Tracked:
         """Return the selected subjects, with a track for each shot and each time in view.
 
         Raises:
-            ConfigError: weights that the user has chosen, or that a prompt needs, are unavailable.
-            ValueError: no subject has the chosen number.
+            ConfigError: weights that the user has chosen, or that a prompt or a class needs, are
+                unavailable.
+            ValueError: no subject has the chosen number or class.
         """
-        static = self._label_free.find_static(footage)
-        length = _measure_length(static, footage)
-        if static and _needs_no_network(static, footage):
+        selection = footage.selection
+        static = None if selection.labels else self._label_free.find_static(footage)
+        if static and _needs_no_network(static, footage) and not _list_learned(footage):
             return self._find_without_labels(footage, static)
+        if selection.labels and not self._has_weights:
+            raise ConfigError(
+                "a class needs DETR and SAM 2, which are not cached and cannot be downloaded. "
+                "Connect once, or leave out --subject."
+            )
         if not self._has_weights:
             try:
                 found = self._find_without_labels(footage, static)
@@ -123,20 +131,32 @@ class Tracked:
                 ) from error
             return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
         survey = Survey(self._detector, self._suggest, partial(self._measure_stability, footage))
-        is_settled = static and not static.doubt and (length < LARGE_LENGTH or not static.tracks)
-        if is_settled:  # all keyframes of an hour in a laboratory would take gigabytes
-            sample = read_keyframes(footage, self.interval, self.max_interval, NUM_FRAMES)
-            if not survey.knows_subject(sample):
-                return self._find_without_labels(footage, static)
+        if static and self._keeps_static(static, footage, survey):
+            return self._find_without_labels(footage, static)
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
             search = ShotSearch(footage, survey, self._get_segmenter(footage), progress.update)
-            for _, shot in groupby(keyframes, lambda keyframe: keyframe.shot):
-                search.search(list(shot))
+            search.search_all(keyframes)
         if search.candidates or static is None:
-            footage.selection.check_numbers([each.number for each in search.candidates])
+            search.check_selection()
         found = _to_subjects(search, keyframes, footage)
         return found if found.tracks or static is None else select_tracks(static, footage)
+
+    def _keeps_static(self, static: Subjects, footage: Footage, survey: Survey) -> bool:
+        """Return whether the answer for a static camera stands, by a few keyframes.
+
+        All keyframes of an hour in a laboratory would take gigabytes.
+        """
+        is_laboratory = _needs_no_network(static, footage)
+        hides_background = static.tracks and _measure_length(static, footage) >= LARGE_LENGTH
+        if not is_laboratory and (static.doubt or hides_background):
+            return False
+        learned = _list_learned(footage)
+        count = NUM_CUE_FRAMES if learned else NUM_FRAMES
+        sample = read_keyframes(footage, self.interval, self.max_interval, count)
+        if learned and survey.find_class(sample, learned):
+            return False
+        return is_laboratory or not survey.knows_subject(sample)
 
     def _find_without_labels(self, footage: Footage, static: Subjects | None) -> Subjects:
         if static is None:
@@ -190,6 +210,12 @@ class Tracked:
         return self._segmenters[fast]
 
 
+def _list_learned(footage: Footage) -> list[str]:
+    """Return the detector's classes that a model has learned, unless the user has chosen."""
+    selection = footage.selection
+    return [] if selection else [each for each in selection.learned_labels if each != UNKNOWN]
+
+
 def _needs_no_network(static: Subjects, footage: Footage) -> bool:
     """Return whether a static camera's recording is like a laboratory's, or has too few pixels."""
     seconds = max(footage.num_frames / footage.fps, 1)
@@ -221,19 +247,28 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
     for subject, by_frame in sorted(search.masks.items()):
         key_masks = [by_frame.get(keyframe.number) for keyframe in keyframes]
         masks = propagate_masks(footage, keyframes, key_masks, is_fine=True)
-        tracks += link_masks(masks, footage, subject, search.restarts)
+        for track in link_masks(masks, footage, subject, search.restarts[subject]):
+            tracks.append(replace(track, candidate=search.get_candidate(subject, track.start)))
         if not footage.camera.takes_photographs and jumps_often(key_masks):
             doubt = "its outline often jumps in size"
+    if not tracks and footage.selection.labels:
+        raise ValueError(
+            f"no {' and no '.join(footage.selection.labels)} is seen in enough consecutive frames. "
+            f"{BOX_HINT}"
+        )
     if not tracks:
         message = "no subject stands out, so the whole image is used. {subject_hint}"
         return Subjects(notes=[Finding("no_subject", message, subject_hint=POINTING_HINT)])
     notes = [
-        *_describe_choice(search, {track.subject for track in tracks}, footage),
+        *_describe_choice(search, {track.candidate for track in tracks}, footage),
         *describe_brief(search.masks, tracks),
         *describe_tracks(tracks, footage),
     ]
+    if search.rival_frames:
+        reason = f"there are several of its class in {format_frames(search.rival_frames)}"
+        notes.append(describe_unclear_choice(footage.selection, reason))
     # the detector's box is around one subject, but that of the cues may be around a group
-    if any(candidate.label == UNKNOWN for candidate in search.candidates):
+    if any(track.label == UNKNOWN and track.candidate in search.candidates for track in tracks):
         notes += describe_pieces(tracks)
     return Subjects(
         tracks=[_with_whole_crops(track, footage) for track in tracks],
@@ -252,7 +287,9 @@ def _with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
     return replace(track, crops=enclose_boxes(crops, track.boxes, footage.fps))
 
 
-def _describe_choice(search: ShotSearch, taken: set[int], footage: Footage) -> list[Finding]:
+def _describe_choice(
+    search: ShotSearch, taken: set[Candidate | None], footage: Footage
+) -> list[Finding]:
     """Return findings on the shots in which the finder has chosen for the user."""
     shots: list[list[Candidate]] = []
     for candidate in search.candidates:
@@ -261,15 +298,19 @@ def _describe_choice(search: ShotSearch, taken: set[int], footage: Footage) -> l
         shots[-1].append(candidate)
     findings = []
     if footage.prompt is not None and shots:
-        message = "no --subject lies in the shots of {places}, so their most prominent is taken."
+        message = (
+            "no --subject lies in the shots of {places}, so their most prominent is taken, of the "
+            "same class if there is one."
+        )
         places = format_frames([shot[0].frame for shot in shots])
         findings.append(Finding("unprompted_shot", message, places=places))
     crowded = [shot for shot in shots if len(shot) > 1]
-    if crowded and len(shots) > 1 and not footage.camera.takes_photographs:
+    is_numbered = not (footage.selection.labels or footage.camera.takes_photographs)
+    if crowded and len(shots) > 1 and is_numbered:
         message = "subjects are numbered in each shot, so a number may pass to another at a cut."
         findings.append(Finding("numbered_by_shot", message))
     for shot in crowded[:MAX_LISTED_SHOTS]:
-        names = ", ".join(_describe_candidate(each, each.number in taken) for each in shot)
+        names = ", ".join(_describe_candidate(each, each in taken) for each in shot)
         hint = "" if footage.selection else " Choose with --subject NUMBER, or --subject all."
         message = "it has {count} subjects: {names}.{subject_hint}"
         values: dict[str, Any] = {"count": len(shot), "names": names, "subject_hint": hint}

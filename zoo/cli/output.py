@@ -33,7 +33,8 @@ SUBJECT_OPTION: dict[str, Any] = {
     "action": _JoinValues,
     "metavar": "X,Y[@FRAME]",
     "help": "a pixel of the video on its subject, or a box LEFT,TOP,WIDTH,HEIGHT around it, by "
-    "default in frame 0; or the subject's number, or all; repeat it for further frames or subjects",
+    "default in frame 0; or the subject's number, its class such as dog, or all; repeat it for "
+    "further frames or subjects",
 }
 LAUNCHER_OPTION: dict[str, Any] = {
     "choices": ("none", "pytorch", "slurm", "mpi"),

@@ -18,9 +18,10 @@ from torch.nn.functional import interpolate
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
+from components.data.subjects.selection import add_learned, names_class
 from registry.contract import summarize_fields
 from registry.findings import Finding
-from registry.framing import CROP_KEY, CROP_SIZE_KEY, GEOMETRY_KEYS, Framing, summarize
+from registry.framing import CROP_KEY, CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
 from registry.pickles import opens_old_pickles
 from registry.runtime.progress import write_line
@@ -31,7 +32,7 @@ Images = ImageLike | Iterable[ImageLike]
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
 RANGE_TOLERANCE = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
 MAX_ASPECT_ERROR = 0.05  # a tensor within this share of the expected proportions has them
-RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_KEY, CROP_SIZE_KEY)
+RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_KEY, CROP_SIZE_KEY, SUBJECT_KEY)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -85,6 +86,8 @@ class Preprocess:
         crop_at_inference: whether ``zoo.predict`` runs that finder without being told.
         crop_size: side in pixels at which the training crops were stored, if known. Those of a
             prediction get this size too, before they are resized to ``image_size``.
+        subject: what the training crops showed, if known: the detector's ``classes``, and the
+            user's ``choice`` by number or place. Cropping prefers such a subject, or else warns.
     """
 
     image_size: ImageSize
@@ -100,6 +103,7 @@ class Preprocess:
     _warned: set[str] = field(default_factory=set, repr=False, compare=False)
     crop_at_inference: bool = False
     crop_size: int | None = None
+    subject: Mapping[str, Any] | None = field(default=None, hash=False)
 
     @classmethod
     def from_record(cls, record: Mapping[str, Any]) -> Preprocess | None:
@@ -131,8 +135,14 @@ class Preprocess:
 
     def choose_finder(self, finder: Any, subject: object) -> Any:
         """Return the user's finder, or else the model's unless that cannot follow a ``subject``."""
-        ignores_subject = subject is not None and self.finder == {"type": "detectors/motion"}
-        return finder or (None if ignores_subject else self.finder)
+        if finder or subject is None or self.finder not in (None, {"type": "detectors/motion"}):
+            return finder or self.finder
+        return {"type": "detectors/tracked"} if names_class(subject) else None
+
+    def choose_subject(self, subject: str | None) -> str | None:
+        """Return what a finder is told: the user's ``subject``, and what the model has learned."""
+        learned = self.subject or {}
+        return add_learned(subject, learned.get("classes", ()), learned.get("choice", ""))
 
     def __call__(self, images: Any) -> PreprocessedImages:
         """Resize one image, or several.

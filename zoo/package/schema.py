@@ -72,6 +72,7 @@ CONFIG_SCHEMA = {
         "finder?": dict,
         "crop_at_inference?": bool,
         "crop_size?": int,
+        "subject?": {"classes?": [TEXT], "choice?": TEXT},
         "frames": int,
     },
     "keypoints": {
@@ -176,7 +177,12 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     num_frames, frame_size = preprocess["frames"], preprocess.get("frame_size", (1, 1))
     background = preprocess.get("background", "stored")
     is_colour = len(background) == 3 and all(type(v) is int and 0 <= v <= 255 for v in background)
+    subject = preprocess.get("subject", {})
+    subject_words = [*subject.get("classes", ()), *subject.get("choice", "1").split(";")]
     conditions = {
+        "subject must hold names of classes, and numbers or a place": all(
+            re.fullmatch(r"[\w .,@+-]+", word) for word in subject_words
+        ),
         f"image_size {size} is not in 1 ... {MAX_IMAGE_SIZE}": size is None
         or all(1 <= side <= MAX_IMAGE_SIZE for side in sides),
         f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"]

@@ -183,7 +183,7 @@ def animate(
         crop_scale = model.ood_detector.room if model.ood_detector else None
         follows = crop and not is_portrait  # a portrait follows its face in any case
         finder = model.preprocess.choose_finder(finder, subject)
-        search = crop_scale, video.background, finder, subject
+        search = crop_scale, video.background, finder, model.preprocess.choose_subject(subject)
         windows = SubjectWindows(driving, video.fps, *search) if follows else None
         canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
         own_size = renders.driver is not None and renders.working_size is not None

@@ -103,10 +103,11 @@ class Editor:
         if self._crops:
             background = self._drawing.background
             fps = DrivingVideo(Path(path), background).fps
-            finder = preprocess.finder
+            finder = preprocess.choose_finder(None, self._subject)
             if finder == {"type": MOTION_FINDER}:  # it finds nothing in a single picture
                 finder = None
-            search = crop_scale, background, finder, self._subject, MAX_FRAMES
+            subject = preprocess.choose_subject(self._subject)
+            search = crop_scale, background, finder, subject, MAX_FRAMES
             self._windows[path] = SubjectWindows(Path(path), fps, *search)
         for position, frame in enumerate(self._read(path)):
             if self._crops:

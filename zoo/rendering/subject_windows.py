@@ -18,6 +18,7 @@ from components.data.media.transparency import Colour
 from components.data.motion.windows import box_centers, window_around
 from components.data.subjects.find import (
     LABEL_FREE_FINDER,
+    check_classes,
     find_subjects,
     finder_config,
     locate_subject,
@@ -65,6 +66,8 @@ class SubjectWindows:
     ) -> None:
         self._finder = build(finder_config(finder or LABEL_FREE_FINDER), "finder", "detectors")
         [selection] = divide_selection(subject, [path])
+        check_classes(self._finder, selection)
+        self._labels = selection.labels or selection.learned_labels
         self._crop_scale = crop_scale or DEFAULT_CROP_SCALE
 
         def read() -> Iterator[Image]:
@@ -138,7 +141,7 @@ class SubjectWindows:
         window = self.window(0)
         if picture.shape == self._shape and not np.ptp(self._boxes, axis=0).any():
             return Canvas(picture, window, cv2.BORDER_REPLICATE)
-        box = locate_subject(self._finder, self._found, picture)
+        box = locate_subject(self._finder, self._found, picture, self._labels)
         is_same_scene = self._found.locate is not None
         if box is None or (is_same_scene and picture.shape != self._shape):
             what = "only in a picture of the video's own scene and size"

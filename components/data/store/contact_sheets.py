@@ -72,6 +72,7 @@ def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
     path = Path(store.file(clip))
     # a folder of frames may hold further recordings
     recording = Clip(path.name, list_images(path)) if path.is_dir() else find_clips(path)[0]
+    own_number = finding.get("candidate", finding.get("subject"))
     tiles = []
     for each in finding["candidates"][:NUM_COLUMNS]:
         box = np.maximum(np.rint(each["box"]), 1).astype(int).tolist()
@@ -80,7 +81,7 @@ def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
         side = CANDIDATE_SCALE * max(box[2:])
         window = window_around(box_centers(box).tolist(), (side, side))
         tile, _ = fit_image(frame, TILE_SIZE, crop=window)
-        taken = " (this)" if each["number"] == finding.get("subject") else ""
+        taken = " (this)" if each["number"] == own_number else ""
         write_names(tile, [(f"{each['number']} {each['label']}{taken}", [3, 11])])
         tiles.append(tile)
     if recording.reader is not None:

@@ -50,9 +50,10 @@ from components.data.store.database import (
 )
 from components.data.store.subject_tables import decode_mask
 from components.data.subjects.find import DEFAULT_FINDER, FILE_FINDER, MOTION_FINDER
-from registry.framing import Framing
+from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
 from registry.runtime import shell
+from registry.subjects import UNKNOWN
 from registry.type_aliases import Array
 
 __all__ = [
@@ -231,7 +232,7 @@ class FrameStore:
         return record
 
     def describe_framing(self) -> Framing:
-        """Return `describe_fit`, the finder, and the background of originals that still exist."""
+        """Return `describe_fit`, the finder, the subject, and the background of any originals."""
         record = self.describe_fit()
         ends = np.cumsum(self.lengths)
         numbers = np.array(sample_indices(int(ends[-1])))
@@ -242,7 +243,7 @@ class FrameStore:
         videos = [file for file in recordings if file.is_file() and is_video(file)]
         if background := find_background([*filter(None, files), *videos]):
             record["background"] = background
-        return record | self.describe_finder()
+        return record | self.describe_finder() | self._describe_subject()
 
     @property
     def has_images(self) -> bool:
@@ -347,6 +348,10 @@ class FrameStore:
                 return image
             self._image_cache[number] = image
         return self._image_cache[number].copy()
+
+    def iter_images(self, clip: int, frames: Sequence[int]) -> Iterator[Array]:
+        """Yield `image` for some frames of a clip."""
+        return (self.image(clip, t) for t in frames)
 
     def detailed(self, clip: int, t: int) -> Array:
         """Return a frame at the resolution of its recording; as `image` if that is unavailable.
@@ -511,6 +516,16 @@ class FrameStore:
             return {}
         return {"finder": {"type": names[0]}}
 
+    def _describe_subject(self) -> Framing:
+        """Return the ``subject`` of its clips: their classes, and what the user has chosen."""
+        findings = list(filter(None, map(self.finding, range(len(self._clips)))))
+        subject: dict[str, Any] = {}
+        if any("class" in finding for finding in findings):
+            subject["classes"] = sorted({finding.get("class", UNKNOWN) for finding in findings})
+        if choices := [finding["choice"] for finding in findings if "choice" in finding]:
+            subject["choice"] = choices[0]
+        return {SUBJECT_KEY: subject} if subject else {}
+
     def recording_size(self, clip: int) -> tuple[int, int] | None:
         """Return (width, height) of a clip's original frames; None if unknown or not constant."""
         number = int(self._clips["number"][clip])
@@ -526,6 +541,11 @@ class FrameStore:
         """
         row = self._optional_row("timestamps", "seconds", "file", self.file(clip))
         return None if row is None else np.frombuffer(row[0], "<f8").astype(np.float64)
+
+    def recording_digest(self, clip: int) -> str | None:
+        """Return the digest that a clip's recording had when it was prepared; None if unknown."""
+        row = self._optional_row("recordings", "digest", "file", self.file(clip))
+        return None if row is None else str(row[0])
 
     def _optional_row(
         self, table: str, columns: str, key: str, value: int | str

@@ -11,7 +11,10 @@ import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import draw_mask, follow_boxes, share_inside, window_around
+from components.data.subjects.choice_checks import describe_lost, describe_unlearned
 from components.data.subjects.footage import Footage
+from components.data.subjects.selection import Selection
+from registry.errors import did_you_mean
 from registry.findings import Finding
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
@@ -47,7 +50,8 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     """Return a finder's subjects, each with its crops, and with all notes for the user.
 
     Raises:
-        ValueError: the finder takes no prompt, does not suit the recording, or gives wrong shapes.
+        ValueError: the finder takes no prompt or not that class, does not suit the recording, or
+            gives wrong shapes.
     """
     if not footage.num_frames:
         return Subjects()
@@ -57,9 +61,13 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
         raise ValueError("your masks say where the subjects are. Give each --subject as a number.")
     if footage.prompt is not None and not follows_prompt:
         raise ValueError(f"{name} cannot be told the subject. Add --finder tracked instead.")
+    check_classes(finder, footage.selection)
     found = find_selected(finder, footage)
     tracks = [_complete(track, footage, name) for track in found.tracks]
     notes = [*describe_camera(footage.camera), *found.notes]
+    notes += describe_unlearned(tracks, footage.selection)
+    if name != FILE_FINDER:
+        notes += describe_lost(tracks, footage)
     if footage.selection.takes_all and name != FILE_FINDER and _has_one_subject(found):
         notes.append(ONLY_ONE)
     for number, prompts in footage.selection.prompts.items():
@@ -72,7 +80,27 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
             hint = f" {BOX_HINT}"
         message = "the subject is uncertain: {doubt}.{subject_hint}"
         notes.append(Finding("uncertain_subject", message, doubt=found.doubt, subject_hint=hint))
-    return replace(found, tracks=tracks, notes=notes, finder=found.finder or name)
+    choice = footage.selection.choice
+    return replace(found, tracks=tracks, notes=notes, finder=found.finder or name, choice=choice)
+
+
+def check_classes(finder: SubjectFinder, selection: Selection) -> None:
+    """Raise ValueError if a selection names a class that is not among the finder's ``classes``."""
+    follows_selection = getattr(finder, "follows_selection", False) is True
+    classes = getattr(finder, "classes", ()) if follows_selection else ()
+    name = finder_name(finder)
+    for label in selection.labels:
+        if name == FILE_FINDER:
+            raise ValueError("your masks have no classes. Give each --subject as a number.")
+        if not classes:
+            raise ValueError(
+                f"{name} knows no classes, so it cannot look for '{label}'. Add --finder tracked."
+            )
+        if label not in classes:
+            raise ValueError(
+                f"{name} knows no class '{label}'.{did_you_mean(label, classes)} For any other "
+                "subject, give a box around it: --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
+            )
 
 
 def find_selected(finder: SubjectFinder, footage: Footage) -> Subjects:
@@ -147,13 +175,18 @@ def _doubt_prompt(tracks: list[SubjectTrack], prompt: Prompt) -> str:
     return f"{what} fills little of your box" if share_inside(prompt.box, box) < MIN_FILL else ""
 
 
-def locate_subject(finder: SubjectFinder, found: Subjects, picture: Array) -> Box | None:
-    """Return the box of the subject in a picture (H, W, 3), given that of a recording."""
+def locate_subject(
+    finder: SubjectFinder, found: Subjects, picture: Array, labels: Sequence[str] = ()
+) -> Box | None:
+    """Return the box of the subject in a picture (H, W, 3), given that of a recording.
+
+    A subject of one of the classes in `labels` is preferred.
+    """
     if found.locate is not None:
         return found.locate(picture)
     candidates = getattr(finder, "candidates", ())  # of one that chooses, as detectors/auto does
     finder = next((each for each in candidates if finder_name(each) == found.finder), finder)
-    footage = Footage(lambda: [picture], fps=1.0)
+    footage = Footage(lambda: [picture], fps=1.0, prompt=Selection(learned_labels=tuple(labels)))
     try:
         tracks = find_subjects(finder, footage).tracks
     finally:

@@ -73,6 +73,11 @@ def measure_stability(segmenter: Any, keyframe: Keyframe, box: Box) -> float:
     return float((logits > STABILITY_OFFSET).sum() / max((logits > -STABILITY_OFFSET).sum(), 1))
 
 
+def segment_box(segmenter: Any, keyframe: Keyframe, box: Box) -> Mask | None:
+    """Return the mask of what a box in a keyframe is around; None if there is nothing."""
+    return _to_mask(*_start(segmenter, keyframe, [Prompt(box, keyframe.number)]))
+
+
 def _start(segmenter: Any, keyframe: Keyframe, prompts: Sequence[Prompt]) -> tuple[Array, Box]:
     box = next((prompt.box for prompt in prompts if not prompt.is_point), None)
     image, window = keyframe.cut(_widen(box, MARGIN, keyframe) if box else keyframe.window)

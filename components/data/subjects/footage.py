@@ -79,7 +79,7 @@ class Footage:
         self.path = path
         if isinstance(prompt, Prompt):
             prompt = Selection({1: [prompt]})
-        self.selection = prompt or Selection()
+        self.selection = Selection() if prompt is None else prompt
         self._read = read
         self.num_frames, self.has_one_size = 0, True
         self.blank_frames: set[int] = set()

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count
 from numbers import Real
 from pathlib import Path
 from typing import Any
 
+from registry.pickles import opens_old_pickles
 from registry.subjects import PROMPT_FORMS, Prompt
 
 SubjectLike = str | int | Sequence[float] | Sequence[str | Sequence[float]]
 SEPARATOR = ";"  # between the values of a repeated option
 ALL = "all"
+CLASS_NAME = re.compile(r"[^\W\d][\w -]*")
+LEARNED = "?"  # ends a value that a model remembers of its training, and that no user has given
 
 
+@opens_old_pickles
 @dataclass(frozen=True)
 class Selection:
     """The user's word on the subjects of one recording; false if there is none.
@@ -24,19 +29,37 @@ class Selection:
         prompts: by the number of a subject, its points and boxes.
         numbers: those to take among the subjects that the finder has numbered.
         takes_all: take all of these.
+        labels: classes, such as "dog". The most prominent subject of each is taken.
+        learned_labels: the classes that a model has learned. Where the user has not chosen, one of
+            these is preferred, and any other subject gets a warning.
+        learned_choice: the numbers or places that chose the subject of that model's training.
     """
 
     prompts: dict[int, list[Prompt]] = field(default_factory=dict)
     numbers: tuple[int, ...] = ()
     takes_all: bool = False
+    labels: tuple[str, ...] = ()
+    learned_labels: tuple[str, ...] = ()
+    learned_choice: str = ""
 
     def __bool__(self) -> bool:
-        return bool(self.prompts or self.numbers or self.takes_all)
+        return bool(self.prompts or self.numbers or self.takes_all or self.labels)
 
     @property
     def all_prompts(self) -> list[Prompt]:
         """The prompts of all subjects."""
         return [prompt for prompts in self.prompts.values() for prompt in prompts]
+
+    @property
+    def choice(self) -> str:
+        """The numbers or the first place as text; empty if they take the default subject too."""
+        if self.prompts:
+            prompt = self.all_prompts[0]
+            values = prompt.center if prompt.is_point else prompt.box
+            return f"{','.join(f'{value:g}' for value in values)}@{prompt.frame}"
+        if self.takes_all or 1 in self.numbers:
+            return ""
+        return SEPARATOR.join(map(str, self.numbers))
 
     def check_numbers(self, present: Collection[int]) -> None:
         """Raise ValueError if a chosen number is not among those that were found."""
@@ -62,12 +85,13 @@ def format_selection(subject: Any) -> str:
 
 
 def parse_selection(text: str | int | None) -> Selection:
-    """Read numbers, ``all``, or prompts ``[NUMBER=]X,Y[,WIDTH,HEIGHT][@FRAME]`` between semicolons.
+    """Read numbers, ``all``, classes, or prompts, between semicolons.
 
-    Without a number, the first prompt of each frame is of subject 1, the second of subject 2.
+    A prompt is ``[NUMBER=]X,Y[,WIDTH,HEIGHT][@FRAME]``. Without a number, the first prompt of each
+    frame is of subject 1, the second of subject 2. The values of `add_learned` may follow.
 
     Raises:
-        ValueError: a value has another form, or numbers are mixed with prompts.
+        ValueError: a value has another form, or numbers, classes and prompts are mixed.
 
     Example:
         >>> selection = parse_selection("10,20; 90,20; 12,25@40")
@@ -75,12 +99,51 @@ def parse_selection(text: str | int | None) -> Selection:
         {1: 2, 2: 1}
     """
     words = [] if text is None else [word.strip() for word in str(text).split(SEPARATOR)]
+    learned = [word.removesuffix(LEARNED) for word in words if word.endswith(LEARNED)]
+    return replace(
+        _parse_words([word for word in words if not word.endswith(LEARNED)]),
+        learned_labels=tuple(filter(_is_class, learned)),
+        learned_choice=SEPARATOR.join(word for word in learned if not _is_class(word)),
+    )
+
+
+def add_learned(text: str | None, labels: Sequence[str], choice: str) -> str | None:
+    """Return the text of a user's selection together with what a model has learned.
+
+    As text, it reaches the finder and the record of stored crops in the way that the user's does.
+
+    Example:
+        >>> parse_selection(add_learned(None, ["dog"], "2")).learned_labels
+        ('dog',)
+    """
+    learned = [word + LEARNED for word in (*labels, *choice.split(SEPARATOR)) if word]
+    words = learned if text is None else [str(text), *learned]
+    return SEPARATOR.join(words) if learned else text
+
+
+def names_class(text: object) -> bool:
+    """Return whether a selection chooses by class in any recording."""
+    words = [] if text is None else str(text).split(SEPARATOR)
+    return any(_is_class(word.rpartition(":")[2].strip()) for word in words)
+
+
+def _is_class(word: str) -> bool:
+    return word.lower() != ALL and CLASS_NAME.fullmatch(word) is not None
+
+
+def _parse_words(words: Sequence[str]) -> Selection:
+    labels = list(filter(_is_class, words))
     choices = [word.lower() for word in words if word.isdecimal() or word.lower() == ALL]
-    if names := [word for word in words if "," not in word and word.lower() not in choices]:
+    others = [word for word in words if word not in labels and word.lower() not in choices]
+    if names := [word for word in others if "," not in word]:
         raise ValueError(
             f"the subject {names[0]!r} is no number, no point and no box. Give its number, "
-            f"{ALL}, or {PROMPT_FORMS}."
+            f"{ALL}, a class such as dog, or {PROMPT_FORMS}."
         )
+    if labels and len(labels) < len(words):
+        raise ValueError("give the subjects either by their classes or in another way, not both.")
+    if labels:
+        return Selection(labels=tuple(dict.fromkeys(labels)))
     if choices and len(choices) < len(words):
         raise ValueError("give the subjects either by their numbers or by their places, not both.")
     if choices:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -10,7 +11,7 @@ import numpy as np
 
 from components.data.motion.windows import box_centers, mask_box, move_window, share_inside
 from components.data.subjects.keyframes import Keyframe, sample_evenly
-from registry.subjects import Box, Candidate, Mask, Prompt
+from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
 
 NUM_FRAMES = 3  # of a shot, on which the detector runs
 NUM_CUE_FRAMES = 9  # these include the detector's
@@ -25,7 +26,10 @@ MAX_OVERLAP = 0.8  # of a box within a better one of its class; with more, it is
 MIN_CUE_OVERLAP = 0.5  # of the cues' box, within a detection that shows the same subject
 MIN_STABILITY = 0.45  # of the first mask; with less, further frames are tried
 SAMPLE_SIZE = (32, 32)  # pixels at which a box's motion is measured
-UNKNOWN = "object"
+BORDER_SHARE = 0.01  # of the picture's shorter side; a box that is nearer to its border is cut
+CUT_WEIGHT = 0.3  # of a subject that the border cuts
+HEADLESS_WEIGHT = 0.1  # if that is the upper one, since nobody frames their subject so
+MIN_SAME_OVERLAP = 0.5  # of each of two boxes around one subject, within the other
 
 Cues = Callable[[Sequence[Keyframe], Prompt | None], Sequence[Mask | None]]
 
@@ -35,6 +39,11 @@ class _Sighting(NamedTuple):
     frame: int
     detection: Any
     is_clear: bool
+    border_weight: float
+
+    @property
+    def is_sure(self) -> bool:
+        return bool(self.detection.confidence >= SURE_CONFIDENCE)
 
 
 class Survey:
@@ -74,7 +83,11 @@ class Survey:
                 return [Candidate(1, UNKNOWN, *ranked[2 * len(ranked) // 3])]
         if main is None:
             return []
-        main = self._choose_start(keyframes, main)
+        whole = _prefer_whole(main, sightings)
+        if whole.border_weight == HEADLESS_WEIGHT:  # such legs mostly walk beside the subject
+            further = map(self._look, sample_evenly(keyframes, NUM_CUE_FRAMES))
+            whole = _prefer_whole(main, [row for rows in further for row in rows])
+        main = self._choose_start(keyframes, whole)
         nearest_first = [self._sightings[main.frame], *frames]
         others = max((_find_others(rows, main) for rows in nearest_first), key=len)
         return [
@@ -89,6 +102,40 @@ class Survey:
         rows = (row for each in sample_evenly(keyframes, NUM_FRAMES) for row in self._look(each))
         alike = (row for row in rows if row.is_clear and row.detection.label == label)
         return next((Prompt(row.detection.box, row.frame) for row in alike), None)
+
+    def find_class(self, keyframes: Sequence[Keyframe], labels: Sequence[str]) -> Candidate | None:
+        """Return the most prominent subject of these classes, however small; it has no number."""
+        for count in (NUM_FRAMES, NUM_CUE_FRAMES):
+            rows = (row for each in sample_evenly(keyframes, count) for row in self._look(each))
+            alike = [row for row in rows if row.is_sure and row.detection.label in labels]
+            alike.sort(key=lambda row: -row.score)
+            if alike:
+                best = _prefer_whole(alike[0], alike)
+                return Candidate(0, best.detection.label, best.frame, best.detection.box)
+        return None
+
+    def find_boxes(self, keyframe: Keyframe, label: str) -> list[Box]:
+        """Return the boxes of the subjects of a class in a keyframe, the most prominent first."""
+        rows = self._look(keyframe)
+        return [row.detection.box for row in rows if row.is_sure and row.detection.label == label]
+
+    def classify(self, views: Sequence[tuple[Keyframe, Box]]) -> str:
+        """Return the class of a subject from its boxes in keyframes; the first sure one counts."""
+        votes: dict[str, float] = defaultdict(float)
+        for keyframe, box in views:
+            detections = [row.detection for row in self._look(keyframe)]
+            best = max(detections, key=lambda each: _overlap(each.box, box), default=None)
+            if best is not None and is_same_subject(best.box, box):
+                if best.label_confidence >= SURE_CONFIDENCE:
+                    return str(best.label)
+                votes[best.label] += best.label_confidence
+        return max(votes, key=votes.__getitem__, default=UNKNOWN)
+
+    @property
+    def seen_labels(self) -> set[str]:
+        """The classes of which the detector has been sure so far."""
+        rows = (row for rows in self._sightings.values() for row in rows)
+        return {row.detection.label for row in rows if row.is_sure}
 
     def complete(self, keyframes: Sequence[Keyframe], prompts: Sequence[Prompt]) -> list[Prompt]:
         """Add a box to the points of one frame, which alone might mean a shirt or an ear."""
@@ -114,10 +161,11 @@ class Survey:
         if len(keyframes) == 1 or not main.is_clear or stability(main) >= MIN_STABILITY:
             return main
         frames = sample_evenly(keyframes, NUM_CUE_FRAMES)
-        best = (row for each in frames for row in self._look(each)[:1])
+        best = (_prefer_whole(rows[0], rows) for rows in map(self._look, frames) if rows)
         alike = [row for row in best if row.detection.label == main.detection.label]
         alike.sort(key=lambda row: -row.score)
-        return max([main, *alike[:NUM_FRAMES]], key=lambda row: row.score * stability(row))
+        starts = [main, *alike[:NUM_FRAMES]]
+        return max(starts, key=lambda row: row.score * row.border_weight * stability(row))
 
     def _look(self, keyframe: Keyframe) -> list[_Sighting]:
         """Return the distinct detections of a keyframe, the best first."""
@@ -135,6 +183,15 @@ class Survey:
         return {key.number: mask_box(mask.pixels, mask.window) for key, mask in pairs if mask}
 
 
+def is_same_subject(box: Box, other: Box) -> bool:
+    """Return whether two boxes of one frame are around the same subject."""
+    return _overlap(box, other) >= MIN_SAME_OVERLAP
+
+
+def _overlap(box: Box, other: Box) -> float:
+    return min(share_inside(box, other), share_inside(other, box))
+
+
 def _rate(detection: Any, keyframe: Keyframe) -> _Sighting:
     """Score a detection by its confidence, its size, its place, and how much of it moves."""
     box = detection.box
@@ -148,7 +205,25 @@ def _rate(detection: Any, keyframe: Keyframe) -> _Sighting:
     is_prominent = moving_share >= MIN_MOVING_SHARE or area >= MIN_LARGE_AREA
     is_clear = is_prominent and detection.confidence >= SURE_CONFIDENCE
     score = float(detection.confidence**CONFIDENCE_POWER * prominence)
-    return _Sighting(score, keyframe.number, detection, is_clear)
+    return _Sighting(score, keyframe.number, detection, is_clear, _weigh_border(box, keyframe))
+
+
+def _weigh_border(box: Box, keyframe: Keyframe) -> float:
+    """Return 1 for a box within the picture, and less for one that reaches its border."""
+    corner, size = np.reshape(keyframe.picture or keyframe.window, (2, 2))
+    margins = np.hstack((box[:2] - corner, corner + size - box[:2] - box[2:]))
+    left, top, right, bottom = margins < BORDER_SHARE * size.min()
+    if top:
+        return HEADLESS_WEIGHT
+    return CUT_WEIGHT if left or right or bottom else 1.0
+
+
+def _prefer_whole(main: _Sighting, rows: Sequence[_Sighting]) -> _Sighting:
+    """Return a lesser sighting in place of one that the border cuts, but never a bystander."""
+    min_area = MIN_RELATIVE_AREA * _area(main.detection.box)
+    lesser = (row for row in rows if row.is_sure and row.score <= main.score)
+    rivals = [row for row in lesser if _area(row.detection.box) >= min_area]
+    return max([main, *rivals], key=lambda row: row.score * row.border_weight)
 
 
 def _repeats(row: _Sighting, better: _Sighting) -> bool:
@@ -172,7 +247,7 @@ def _find_others(rows: Sequence[_Sighting], main: _Sighting) -> list[_Sighting]:
     if not alike:  # the main one may be among them under another name
         return []
     own = alike[0]
-    sure = (row for row in rows if row != own and row.detection.confidence >= SURE_CONFIDENCE)
+    sure = (row for row in rows if row != own and row.is_sure)
     return [row for row in sure if _area(row.detection.box) >= min_area]
 
 

@@ -130,7 +130,7 @@ def test_the_chosen_subjects_are_taken(stand_ins, subject, colours):
     [
         ("3", "no subject 3; found: 1, 2"),
         ("0", "numbered from 1"),
-        ("dog", "Give its number, all, or X,Y"),
+        ("-1", "Give its number, all, a class such as dog, or X,Y"),
         ("0.5,0.4", "fractions"),
         ("2;70,60", "not both"),
         ("70,60;70,60@99", "last frame is 7"),
