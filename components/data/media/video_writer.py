@@ -14,11 +14,15 @@ from PIL import GifImagePlugin, Image
 
 from components.data.media.images import Frame
 from components.data.media.synthetic import NOTE
+from registry.findings import Finding
 from registry.io.atomic import atomic_write
+from registry.runtime.progress import write_line
 
 Times = Sequence[float] | NDArray[np.float64]
 
 PALETTE_PIXELS = 5000  # at most about so many choose the colours of a GIF's frame
+MIN_GIF_DELAY = 2  # in 1/100 s; browsers show a frame with a shorter one for 1/10 s
+GIF_TIME_TOLERANCE = 0.1  # in 1/100 s; timestamps may be rounded to a millisecond
 TRANSPARENT_SUFFIXES = (".webm", ".mov")
 
 
@@ -102,23 +106,47 @@ def write_gif(
 ) -> None:
     """Write RGB frames as a GIF that loops forever; the arguments are those of `write_video`.
 
+    A GIF plays at most 50 frames per second. Of a faster clip, frames are left out evenly so that
+    it keeps its speed, and a line says so.
+
     Raises:
         ValueError: there are no frames, or they differ in size.
     """
     frames = _check_frames(path, frames)
     with atomic_write(path) as temporary, temporary.open("wb") as file:
         # Pillow's own writer would buffer all frames; stream them, each with its own palette
-        for index, frame in enumerate(frames):
-            image = _quantize(frame)
+        for index, (image, delay) in enumerate(_iter_gif_frames(path, frames, fps, times)):
             if index == 0:
                 info = {"loop": 0, "comment": NOTE if synthetic else None}
                 file.writelines(GifImagePlugin.getheader(image, info=info)[0])
-            # in 1/100 s; rounding the end times, not the durations, avoids drift
-            start, end = (round(_centiseconds(n, fps, times)) for n in (index, index + 1))
-            options: dict[str, Any] = {"include_color_table": True}
-            options["duration"] = 10 * (end - start)
+            options: dict[str, Any] = {"include_color_table": True, "duration": 10 * delay}
             file.writelines(GifImagePlugin.getdata(image, **options))
         file.write(b";")  # the GIF trailer
+
+
+def _iter_gif_frames(
+    path: str | os.PathLike[str], frames: Iterator[Frame], fps: float, times: Times | None
+) -> Iterator[tuple[Image.Image, int]]:
+    """Yield the frames that a GIF has time to show, each with its delay in 1/100 s."""
+    shown, start = _quantize(next(frames)), _centiseconds(0, fps, times)
+    num_frames = num_shown = 1
+    for frame in frames:
+        end = _centiseconds(num_frames, fps, times)
+        num_frames += 1
+        delay = round(end) - round(start)  # rounding the times, not the durations, avoids drift
+        if min(delay, end - start + GIF_TIME_TOLERANCE) >= MIN_GIF_DELAY:
+            yield shown, delay
+            shown, start = _quantize(frame), end
+            num_shown += 1
+    yield shown, max(round(_centiseconds(num_frames, fps, times)) - round(start), MIN_GIF_DELAY)
+    if num_shown < num_frames:
+        message = (
+            "'{path}' has {count} of the {total} frames, since a GIF plays at most 50 per second. "
+            "Write an .mp4 file to keep all."
+        )
+        write_line(
+            Finding("gif_frames", message, "note", path=path, count=num_shown, total=num_frames)
+        )
 
 
 def _quantize(frame: Frame) -> Image.Image:

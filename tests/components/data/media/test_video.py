@@ -13,6 +13,7 @@ import av
 import cv2
 import numpy as np
 import pytest
+from PIL import Image, ImageSequence
 
 from components.data.media import video
 from components.data.media.decoder import VideoDecoder
@@ -188,6 +189,21 @@ def test_a_fork_does_not_free_the_decoders_in_its_parents_garbage(tmp_path):
         gc.collect()
         os._exit(0)
     assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
+
+
+@pytest.mark.parametrize(("fps", "step"), [(30, 1), (50, 1), (60, 2), (120, 3), (250, 5)])
+@pytest.mark.parametrize("has_times", [False, True])
+def test_a_gif_keeps_its_speed_with_delays_that_browsers_obey(tmp_path, fps, step, has_times):
+    frames = [np.full((4, 4, 3), t, np.uint8) for t in range(fps)]
+    times = (np.arange(fps) / fps).round(3) if has_times else None
+    write_gif(tmp_path / "a.gif", frames, fps, times=times)
+    with Image.open(tmp_path / "a.gif") as gif:
+        pages = ImageSequence.Iterator(gif)
+        shown = [(page.convert("L").getpixel((0, 0)), page.info["duration"]) for page in pages]
+    numbers, delays = zip(*shown)
+    assert list(numbers) == list(range(0, fps, step))
+    assert min(delays) >= 20
+    assert sum(delays) == 1000
 
 
 def test_gif_round_trip(tmp_path):
