@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from components.data.media.files import is_image, is_video, natural_sort_key
+from components.data.media.own_results import without_own_results
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import warn_of_video_alpha
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
@@ -23,8 +24,9 @@ def expand_folder_of_videos(path: Path) -> list[Path]:
     """
     if not path.is_dir() or is_prepared(path):
         return [path]
-    files = sorted(path.iterdir(), key=natural_sort_key)
-    videos = [] if any(map(is_image, files)) else list(filter(is_video, files))
+    media = [file for file in path.iterdir() if is_image(file) or is_video(file)]
+    files = without_own_results(sorted(media, key=natural_sort_key))
+    videos = [] if any(map(is_image, files)) else files
     if videos:
         report_skipped(path, videos)
     return videos or [path]

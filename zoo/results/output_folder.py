@@ -14,6 +14,7 @@ from pathlib import Path
 from components.data.formats.csv_tables import escape_cell, time_decimals
 from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
 from components.data.formats.result_formats import FORMATS, check_formats, write_result
+from components.data.media.own_results import OVERLAY_SUFFIXES
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
@@ -34,7 +35,6 @@ from zoo.results.tracks import Tracks, to_labels
 
 DOUBTFUL_SUFFIX = "_doubtful.csv"
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
-OVERLAY_SUFFIXES = ("_landmarks.mp4", "_landmarks.outdated.mp4", "_landmarks.png")
 
 
 def without_overlays(inputs: Sequence[Path], root: Path) -> list[Path]:

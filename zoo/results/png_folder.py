@@ -11,11 +11,11 @@ from pathlib import Path
 from PIL import Image
 
 from components.data.formats.frame_names import FrameNames
+from components.data.media.own_results import DIGEST_FILE
 from registry.io.atomic import shorten, translate_disk_errors
 from registry.runtime.progress import track_progress
 from zoo.package.writer import replace_folder, staging_folder
 
-DIGEST_FILE = ".digest"  # of the other files, as they were written
 IGNORED_FILES = (DIGEST_FILE, ".DS_Store", "Thumbs.db", "desktop.ini")  # viewers leave the others
 MAX_NAME_BYTES = 255  # of a file, on common file systems
 COMPRESS_LEVEL = 1  # several times as fast as the default

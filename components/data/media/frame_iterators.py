@@ -8,12 +8,14 @@ from typing import Any
 
 from components.data.media.files import is_image, natural_sort_key
 from components.data.media.images import read_frame
+from components.data.media.own_results import without_own_results
 from components.data.media.video import VideoReader, iter_frames
 
 
 def list_images(path: Path) -> list[Path]:
-    """Return the images of a folder in natural order; none if the path is no folder."""
-    return sorted(filter(is_image, path.iterdir()), key=natural_sort_key) if path.is_dir() else []
+    """Return the images of a folder in natural order, but no overlays; none of a file."""
+    images = filter(is_image, path.iterdir()) if path.is_dir() else ()
+    return without_own_results(sorted(images, key=natural_sort_key))
 
 
 def iter_images(

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from components.data.media.files import is_image, is_video, natural_sort_key
+from components.data.media.own_results import is_own_result, without_own_results
 from registry.runtime.progress import write_line
 
 MAX_LISTED_FILES = 20  # in one note
@@ -35,7 +36,9 @@ def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) ->
     used_folders = parents | {above for parent in parents for above in parent.parents}
     subfolders, videos, others = list[Path](), list[Path](), list[Path]()
     for path in _iter_unused(folder, used, used_folders):
-        if path.is_dir():
+        if is_own_result(path):
+            others.append(path)
+        elif path.is_dir():
             subfolders += [path] * _has_files(path)
         else:
             (videos if expected == MEDIA and is_video(path) else others).append(path)
@@ -53,19 +56,24 @@ def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) ->
 def report_all_but_images(path: Path) -> None:
     """Call `report_skipped` for a path that, if it is a folder, stands for the images in it."""
     if path.is_dir():
-        report_skipped(path, filter(is_image, path.iterdir()))
+        report_skipped(path, without_own_results(list(filter(is_image, path.iterdir()))))
 
 
 def describe_skipped(paths: Sequence[Path], expected: str = MEDIA) -> list[str]:
-    """Return notes that name files of another kind than the expected one, one note per suffix."""
+    """Return a note on the library's own results, and one for each suffix of the other files."""
+    results: list[Path] = []
     by_suffix = defaultdict(list)
     for path in sorted(paths, key=natural_sort_key):
-        by_suffix[path.suffix.lower()].append(path)
-    return [
+        (results if is_own_result(path) else by_suffix[path.suffix.lower()]).append(path)
+    notes = [
         f"Skipped, as not recognized as {expected}: {_list(files, (suffix or 'such') + ' files')}."
         + (RENAME_HINT if expected == MEDIA and suffix in OTHER_PHOTO_SUFFIXES else "")
         for suffix, files in by_suffix.items()
     ]
+    if results:
+        listing = _list(results, "of them")
+        notes.append(f"Skipped, as results of keypoint-zoo: {listing}. To use one, name it itself.")
+    return notes
 
 
 def _iter_unused(folder: Path, used: set[Path], used_folders: set[Path]) -> Iterator[Path]:

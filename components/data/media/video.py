@@ -24,6 +24,7 @@ from components.data.media.files import (
 )
 from components.data.media.grayscale import expand_gray
 from components.data.media.images import Frame, read_frame, read_image
+from components.data.media.own_results import without_own_results
 from components.data.media.seeking import FrameCursor, checksum
 from components.data.media.tiff import TIFF_SIGNATURES
 from components.data.media.tiff_decoder import TiffDecoder
@@ -341,7 +342,7 @@ def iter_frames(path: str | os.PathLike[str]) -> Iterator[Frame]:
     """
     path = Path(path)
     if path.is_dir():
-        files = sorted(filter(is_image, path.iterdir()), key=natural_sort_key)
+        files = without_own_results(sorted(filter(is_image, path.iterdir()), key=natural_sort_key))
         if not files:
             raise FileNotFoundError(f"no image in folder '{path}'. Pass images or a video.")
         yield from map(read_frame, files)

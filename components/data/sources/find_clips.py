@@ -7,7 +7,9 @@ import os
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from typing import ClassVar
 
 import numpy as np
 
@@ -21,7 +23,9 @@ from components.data.media.files import (
     is_video,
     natural_sort_key,
 )
+from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size, read_frame, read_image
+from components.data.media.own_results import is_own_result, may_be_own_file
 from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import VideoReader
 from components.data.sources.label_matching import RecordingFrames
@@ -52,6 +56,7 @@ class Clip:
     paths: list[Path]
     strip: bool = False
     force_video: bool = False
+    is_on_disk: ClassVar[bool] = True  # if not, its paths only name the frames
 
     def __post_init__(self) -> None:
         self.reader = None
@@ -63,6 +68,15 @@ class Clip:
     def one_file(self) -> bool:
         """Whether the number of frames is known only after reading the file."""
         return self.strip or self.reader is not None
+
+    @property
+    def source(self) -> Path:
+        """The one file, or the folder of the images."""
+        return self.paths[0] if self.one_file else self.paths[0].parent
+
+    def iter_images(self, frames: Sequence[int]) -> Iterator[Array | Exception]:
+        """Yield these frames of a folder, (H, W, 3) uint8 RGB, or the error of each."""
+        return iter_images([self.paths[t] for t in frames])
 
     def frames(self) -> Iterator[Array]:
         """Yield all frames in order, (H, W, 3) uint8 RGB.
@@ -142,7 +156,8 @@ def find_clips(
     """Return the clips at `root` in natural order.
 
     A file is one clip. Within a folder, every folder that holds images (including the root) and
-    every video is a clip. Hidden files and folders are ignored.
+    every video is a clip. Hidden files and folders are ignored, and so are the library's own
+    results, unless there is nothing else.
 
     Args:
         root: a file or a folder.
@@ -157,25 +172,13 @@ def find_clips(
     if root.is_file():
         is_other = not strip and not is_image(root) and not is_still_image(check_readable(root))
         return [Clip(root.stem, [root], strip, force_video=is_other)]
-    clips, left_out = [], left_out or LeftOut()
-    others = [] if skipped is None else skipped
-    for folder, subfolders, files in os.walk(root, followlinks=True):
-        subfolders[:] = [name for name in subfolders if not name.startswith(".")]
-        images = []
-        for path in (Path(folder, file) for file in sorted(files) if not file.startswith(".")):
-            is_image_file = is_image(path)
-            if is_image_file and not strip:
-                images.append(path)
-            elif is_image_file or (not strip and _is_recording(path, skipped is not None)):
-                name = path.relative_to(root).with_suffix("").as_posix()
-                with left_out.trying(path, announce=False):
-                    clips.append(Clip(name, [path], strip, force_video=not strip))
-            else:
-                others.append(path)
-        if images:
-            name = Path(folder).relative_to(root).as_posix()
-            images.sort(key=natural_sort_key)
-            clips.append(Clip(root.resolve().name if name == "." else name, images))
+    left_out = left_out or LeftOut()
+    walk = partial(_walk, root, strip, skipped is not None, left_out)
+    clips, others = walk(takes_results=False)
+    if not clips and any(map(is_own_result, others)):
+        clips, others = walk(takes_results=True)
+    if skipped is not None:
+        skipped += others
     if not clips:
         for name, error in left_out.errors.items():
             if Path(name).is_relative_to(root):
@@ -186,6 +189,39 @@ def find_clips(
             f"folder of images, a folder of clips, or a video file.{detail}"
         )
     return sorted(clips, key=lambda clip: natural_sort_key(clip.name))
+
+
+def _walk(
+    root: Path, strip: bool, examine_content: bool, left_out: LeftOut, *, takes_results: bool
+) -> tuple[list[Clip], list[Path]]:
+    """Return the clips in and below a folder, and the files and folders that are passed over."""
+    clips, others = [], []
+    for folder, subfolders, files in os.walk(root, followlinks=True):
+        results = [] if takes_results else _list_results(Path(folder), subfolders, files)
+        others += [Path(folder, name) for name in results]
+        wanted = {name for name in (*subfolders, *files) if name[0] != "."}.difference(results)
+        subfolders[:] = [name for name in subfolders if name in wanted]
+        images = []
+        for path in (Path(folder, file) for file in sorted(files) if file in wanted):
+            is_image_file = is_image(path)
+            if is_image_file and not strip:
+                images.append(path)
+            elif is_image_file or (not strip and _is_recording(path, examine_content)):
+                name = path.relative_to(root).with_suffix("").as_posix()
+                with left_out.trying(path, announce=False):
+                    clips.append(Clip(name, [path], strip, force_video=not strip))
+            else:
+                others.append(path)
+        if images:
+            name = Path(folder).relative_to(root).as_posix()
+            images.sort(key=natural_sort_key)
+            clips.append(Clip(root.resolve().name if name == "." else name, images))
+    return clips, others
+
+
+def _list_results(folder: Path, subfolders: Sequence[str], files: Sequence[str]) -> list[str]:
+    names = [*subfolders, *filter(may_be_own_file, files)]
+    return [name for name in names if name[0] != "." and is_own_result(folder / name)]
 
 
 def _is_recording(path: Path, examine_content: bool) -> bool:
@@ -204,9 +240,7 @@ def make_names_unique(clips: Sequence[Clip]) -> None:
     Raises:
         ConfigError: a clip is given twice.
     """
-    paths = [
-        (clip.paths[0] if clip.one_file else clip.paths[0].parent).absolute() for clip in clips
-    ]
+    paths = [clip.source.absolute() for clip in clips]
     stems = Counter(path.with_suffix("") if path.name else path for path in set(paths))
     all_parts = []
     for clip, path in zip(clips, paths):
