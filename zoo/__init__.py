@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from registry.findings import KeypointZooWarning as KeypointZooWarning
     from registry.runtime.precision import use_precision as use_precision
     from zoo.distillation.distill import distill as distill
+    from zoo.errors import ZooError as ZooError
     from zoo.evaluation.scores import evaluate as evaluate
     from zoo.fewshot.fit import fit as fit
     from zoo.inference.live import LivePredictor as LivePredictor
@@ -85,6 +86,7 @@ _LAZY_IMPORTS = {
     "Model": "zoo.models.model",
     "PreparedSet": "zoo.training.prepare",
     "Tracks": "zoo.results.tracks",
+    "ZooError": "zoo.errors",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
     "compare": "zoo.training.compare",

@@ -36,6 +36,7 @@ from components.data.subjects.find import (
     FILE_FINDER,
     LABEL_FREE_FINDER,
     MOTION_FINDER,
+    check_classes,
     find_subjects,
     finder_name,
 )
@@ -67,7 +68,7 @@ class _Search(NamedTuple):
 @fills_old_pickles(
     _finder=None,
     _prompt=None,
-    _selections=lambda old: {_source_path(old.recordings[0]): old._prompt},
+    _selections=lambda old: {old.recordings[0].source: old._prompt},
     default_finder=LABEL_FREE_FINDER,
     earlier_crops=lambda _: {},
     _default_finders=lambda _: {},
@@ -91,9 +92,9 @@ class Video:
             itself, and their clips are called ``<recording>/<region>/1`` and so on.
         finder: finds the subjects. The default is ``detectors/tracked``, and in regions
             ``detectors/motion``.
-        subject: its number, ``all``, or its place: ``X,Y`` or ``LEFT,TOP,WIDTH,HEIGHT`` in pixels,
-            with ``@FRAME`` for another frame than 0. Semicolons separate several values, each of
-            which may begin with ``RECORDING:``.
+        subject: its number, ``all``, its class such as ``dog``, or its place: ``X,Y`` or
+            ``LEFT,TOP,WIDTH,HEIGHT`` in pixels, with ``@FRAME`` for another frame than 0.
+            Semicolons separate several values, each of which may begin with ``RECORDING:``.
 
     Attributes:
         notes: skipped files, and warnings about each recording once `clips` has reached it.
@@ -152,14 +153,7 @@ class Video:
                 self.recordings += find_clips(path, False, self._skipped_files, left_out)
         if not self.recordings:
             left_out.raise_first()
-        if not isinstance(subject, str | None):  # an option reads 10,20 as numbers
-            subject = ",".join(map(str, np.atleast_1d(subject)))
-        sources = [_source_path(clip) for clip in self.recordings]
-        try:
-            self._selections = dict(zip(sources, divide_selection(subject, sources)))
-        except ValueError as error:
-            raise OptionError(str(error)) from error
-        self._check_finder_options(subject is not None)
+        self.select_subjects(subject)
         self.notes += left_out.describe()
         make_names_unique(self.recordings)
         for clip in self.recordings:
@@ -169,6 +163,21 @@ class Video:
         if annotations and labels is not None:
             self.annotate(labels, annotations)
 
+    def select_subjects(self, subject: str | int | tuple[float, ...] | None) -> None:
+        """Divide the argument `subject` among the `recordings`; call it again if they change.
+
+        Raises:
+            ValueError: it cannot be read, or options exclude each other.
+        """
+        if not isinstance(subject, str | None):  # an option reads 10,20 as numbers
+            subject = ",".join(map(str, np.atleast_1d(subject)))
+        sources = [clip.source for clip in self.recordings]
+        try:
+            self._selections = dict(zip(sources, divide_selection(subject, sources)))
+        except ValueError as error:
+            raise OptionError(str(error)) from error
+        self._check_finder_options(subject is not None)
+
     def _check_finder_options(self, has_subject: bool) -> None:
         if not self.autocrop and (self._finder or has_subject):
             raise ValueError(
@@ -177,6 +186,8 @@ class Video:
             )
         if has_subject and self.regions is not None:
             raise ValueError("regions and a subject both say where to look. Leave out one.")
+        for selection in (each for each in self._selections.values() if each.labels):
+            check_classes(self._finder or self._get_default_finder(DEFAULT_FINDER), selection)
         if self._finder is not None and finder_name(self._finder) == FILE_FINDER:
             cast(Any, self._finder).check_recordings(list(self._selections), self.regions)
 
@@ -212,23 +223,37 @@ class Video:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
-        self.notes += describe_skipped(self._skipped_files)
+        self.note_skipped_files()
         left_out = LeftOut(ValueError)
         for number in range(len(self.recordings)):
             yield from self._try_recording(number, left_out)
         self._report_left_out(left_out)
+
+    def note_skipped_files(self) -> None:
+        """Add notes on the files of its folders that are no recordings."""
+        self.notes += describe_skipped(self._skipped_files)
+
+    @contextlib.contextmanager
+    def open_clips(self, number: int) -> Iterator[Iterator[RawClip]]:
+        """Provide the clips of one recording; within the context, its frames stay decoded.
+
+        Raises:
+            ValueError: from the iterator, if the finder does not suit the recording.
+        """
+        clip = self.recordings[number]
+        with contextlib.closing(FrameCache(_get_expected_length(clip))) as cache:
+            if clip.reader is None or not self.autocrop:  # workers read these in parallel
+                cache.close()
+            yield self._cut(clip, self.rows[number] if self.rows else {}, cache)
 
     def _divide_recordings(self) -> Recordings | None:
         """Return what `prepare` takes in place of `clips`, unless that has been overridden."""
         return _Recordings(self) if getattr(self.clips, "__func__", None) is Video.clips else None
 
     def _try_recording(self, number: int, left_out: LeftOut) -> Iterator[RawClip]:
-        clip = self.recordings[number]
-        cache, file = FrameCache(_get_expected_length(clip)), _source_fields(clip, ())["file"]
-        with contextlib.closing(cache), left_out.trying(file, announce=False):
-            if clip.reader is None or not self.autocrop:  # workers read these in parallel
-                cache.close()
-            yield from self._cut(clip, self.rows[number] if self.rows else {}, cache)
+        file = _source_fields(self.recordings[number], ())["file"]
+        with self.open_clips(number) as clips, left_out.trying(file, announce=False):
+            yield from clips
 
     def _report_left_out(self, left_out: LeftOut) -> None:
         if len(left_out.errors) == len(self.recordings):
@@ -292,8 +317,8 @@ class Video:
             for region in (self.regions.regions if self.regions else ())
         ]
         if not searches:
-            path = _source_path(clip)
-            footage = Footage(read, fps, self.crop_scale, self._selections.get(path), path)
+            path = clip.source if clip.is_on_disk else None
+            footage = Footage(read, fps, self.crop_scale, self._selections.get(clip.source), path)
             with contextlib.closing(footage):
                 subjects, camera = find_subjects(finder, footage), footage.camera
                 steps = footage.camera_steps if camera.moves else None
@@ -398,8 +423,9 @@ class Video:
             yield from map(cache.read, range(len(cache)))
             return
         frame, missing, reported = None, 0, set(self.notes)
+        images: Iterator[Any]
         if clip.reader is None:
-            images = iter_images(clip.paths)
+            images = clip.iter_images(range(len(clip.paths)))
         else:
             images = iter_video_frames(clip.reader, keep_gray=True)
         for image in images:
@@ -470,7 +496,7 @@ class _Recordings(Recordings):
         del self.reader.notes[num_earlier:]  # `report` puts them in the order of the recordings
 
     def report(self, outcomes: Sequence[Outcome]) -> None:
-        self.reader.notes += describe_skipped(self.reader._skipped_files)
+        self.reader.note_skipped_files()
         left_out = LeftOut()
         for clip, outcome in zip(self.reader.recordings, outcomes):
             self.reader.notes += outcome.notes
@@ -504,21 +530,18 @@ def _get_expected_length(clip: Clip) -> int:
         return 0
 
 
-def _source_path(clip: Clip) -> Path:
-    return clip.paths[0] if clip.one_file else clip.paths[0].parent
-
-
 def _source_fields(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
     """Return the file, the frame names and the reader of a `RecordedClip`."""
-    file = _source_path(clip)
     names = [f"{t:06d}" if clip.one_file else clip.paths[t].name for t in frames]
-    return {"file": str(file.absolute()), "frames": names, "reader": clip.reader}
+    return {"file": str(clip.source.absolute()), "frames": names, "reader": clip.reader}
 
 
 def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> Any:
     if clip.reader is not None:
         return CachedVideoFrames(cache, clip.reader, frames)
-    return partial(iter_images, [clip.paths[t] for t in frames])
+    if clip.is_on_disk:  # a worker is sent only these paths
+        return partial(iter_images, [clip.paths[t] for t in frames])
+    return partial(clip.iter_images, frames)
 
 
 def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) -> dict[str, Any]:
@@ -531,10 +554,16 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
         "rough_masks": subjects.has_rough_masks or not (track and any(track.masks)),
         "doubt": subjects.doubt,
     }
+    if track and not finding["rough_masks"] and not all(track.masks):
+        finding["sparse_masks"] = _has_sparse_masks(subjects, track)
     if subjects.supervision:
         finding["supervision"] = subjects.supervision
     if track and track.subject:
         finding["subject"] = track.subject
+    if track and track.candidate:
+        finding |= {"class": track.label, "candidate": track.candidate.number}
+    if subjects.choice:
+        finding["choice"] = subjects.choice
     shot = bisect_right(search.camera.cuts, frames.start)
     rivals = [c for c in subjects.candidates if bisect_right(search.camera.cuts, c.frame) == shot]
     if len(rivals) > 1:
@@ -546,6 +575,13 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
         "camera_steps": None if steps is None else steps[frames.start : frames.stop],
         "finding": finding if subjects.finder else None,
     }
+
+
+def _has_sparse_masks(subjects: Subjects, track: SubjectTrack) -> bool:
+    """Return whether a frame may lack a mask although the finder has not lost the subject there."""
+    lacks_files = any(getattr(note, "code", "") == "missing_masks" for note in subjects.notes)
+    has_box = np.isfinite(track.boxes).all(axis=1)
+    return lacks_files or any(seen and not mask for seen, mask in zip(has_box, track.masks))
 
 
 def _iter_erased(erase: Callable[[Any], Iterator[Any]], images: Any) -> Iterator[Any]:

@@ -168,6 +168,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     from registry.runtime.precision import EXACT, describe_precisions
     from registry.wording import format_count
     from zoo.inference.predict import predict_to_files
+    from zoo.recordings.recording import TABLE_SUFFIX
+    from zoo.results.output_folder import DOUBTFUL_SUFFIX
 
     results, left_out = [], dict[str, Exception]()
     documents = []
@@ -178,8 +180,11 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
             if result.individuals > 1:
                 summary += f", {result.individuals} individuals"
             if result.doubtful:
-                review = f"keypoint-zoo annotate {shell.quote(str(result.table))}"
-                summary += f"; {result.doubtful} moments of doubtful identity, see `{review}`"
+                review = f"`keypoint-zoo annotate {shell.quote(str(result.table))}`"
+                if result.individuals == 1:  # which has nobody to be swapped with
+                    review = result.table.name.removesuffix(TABLE_SUFFIX) + DOUBTFUL_SUFFIX
+                summary += f"; {format_count(result.doubtful, 'moment')} of doubtful identity"
+                summary += f", see {review}"
             if result.absent:
                 summary += f"; no subject was detected in {format_count(result.absent, 'frame')}"
             if result.smoothed is not None:

@@ -10,7 +10,7 @@ import numpy as np
 from components.ops.confidence import MIN_SCORE
 from components.rendering.portrait.face_finding import OTHER_FACES
 from registry.contract import Landmarks, Outputs, need
-from registry.data.out_of_distribution import warn_out_of_distribution
+from registry.data.out_of_distribution import describe_out_of_distribution, warn_out_of_distribution
 from registry.findings import Finding
 from registry.runtime import shell
 from registry.runtime.progress import write_line
@@ -60,9 +60,12 @@ class Diagnostics:
     Attributes:
         name: of the recording and the chain's region, for messages.
         ood_remarks: for each frame that was checked, why it is out of distribution, or "".
+        problems: after `report`, a few words on each reason to distrust the points, for the table
+            of all recordings. Every finding that doubts them must add its own.
     """
 
     _has_several_faces = False
+    problems: tuple[str, ...] = ()
 
     def __init__(self, chain: Chain, recording: Recording) -> None:
         self._chain, self._path = chain, recording.path
@@ -114,7 +117,7 @@ class Diagnostics:
                 total=self._num_frames,
                 where=where,
             )
-            write_line(finding)
+            self.doubt(finding, "more individuals than were expected")
         self._mention_other_faces()
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
@@ -150,14 +153,26 @@ class Diagnostics:
                 count=(scores <= NOT_FOUND_SCORE).sum(),
                 total=len(scores),
             )
-            write_line(finding)
+            self.doubt(finding, "the model has not found its subject in some frames")
         if len(scores) and not expected and self._recording.is_prepared:
             self._compare_with_training(float(scores.mean()))
         self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
             warn_out_of_distribution(self.ood_remarks, self.name, hint)
+            if describe_out_of_distribution(self.ood_remarks, self.name, hint):
+                self.problems += ("the frames look unlike those of the training",)
+        # These were written when they were found.
+        for doubt in self._recording.list_doubts():
+            self.problems += (f"the subject is uncertain: {doubt}",)
+        if self._recording.is_replaced:
+            self.problems += ("the recording has changed since it was prepared",)
         return needs_labels
+
+    def doubt(self, finding: Finding, problem: str) -> None:
+        """Write a finding that makes the points doubtful, and add a few words to `problems`."""
+        write_line(finding)
+        self.problems += (problem,)
 
     def _shows_several_faces(self, batch: ForwardPass, rows: list[int]) -> bool:
         """Return whether a model of faces has left one out; only these rows are searched again."""
@@ -195,17 +210,17 @@ class Diagnostics:
                 "{usual:.2f} in training. The subject may look different, or be seen from another "
                 "side. Train a model on this recording too."
             )
-            write_line(
-                Finding("unfamiliar_subject", message, name=self.name, mean=mean, usual=usual)
-            )
+            finding = Finding("unfamiliar_subject", message, name=self.name, mean=mean, usual=usual)
+            self.doubt(finding, "the points are doubtful, with far lower scores than in training")
 
     def _check_shape(self, hint: str) -> None:
         """Warn if the model has seen whole frames of a shape that distorts them."""
         chain = self._chain
         if chain.detection.is_top_down or chain.region or self._recording.is_prepared:
             return
-        if (sizes := self._recording.frame_sizes(self._num_frames)) is not None:
-            warn_if_stretched(chain.pose.model, sizes, self.name, hint)
+        sizes = self._recording.frame_sizes(self._num_frames)
+        if sizes is not None and warn_if_stretched(chain.pose.model, sizes, self.name, hint):
+            self.problems += ("the frames are squeezed for the model",)
 
     def _check(self, batch: ForwardPass, rows: list[int]) -> list[str]:
         """Return the remarks on these rows of a batch; none if the model has no statistics."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice
@@ -65,7 +66,7 @@ def with_masks(
 
 
 def read_stored_masks(recording: Recording) -> Masks | None:
-    """Copy the finder's masks out of a prepared set, which may then be deleted; None without."""
+    """Copy the finder's masks out of a recording's clips, which they outlive; None without."""
     if not isinstance(recording, PreparedRecording) or not _has_stored_masks(recording):
         return None
     store = recording.store
@@ -107,14 +108,23 @@ def _iter_crops(crops: Array) -> Iterator[tuple[tuple[int, int], int, int]]:
 
 def _iter_views(model: Model, recording: Recording, tracks: Tracks) -> Iterator[View]:
     if isinstance(recording, PreparedRecording):
-        store = recording.store
-        for place, clip, t in _iter_crops(recording.locate_crops()):
-            yield place, expand_gray(store.image(clip, t)), store.window(clip, t)
+        yield from _iter_cropped_views(recording)
         return
     assert model.preprocess is not None
     for t, image in iter_images(recording, tracks, list_predicted(tracks)):
         height, width = image.shape[:2]
         yield (t, 0), model.preprocess.fitted(image)[0], model.preprocess.window((width, height))
+
+
+def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
+    """Yield the crops clip by clip, since those that are not stored are cut in one pass each."""
+    store = recording.store
+    places: dict[int, dict[int, tuple[int, int]]] = defaultdict(dict)  # by clip and index there
+    for place, clip, t in _iter_crops(recording.locate_crops()):
+        places[clip][t] = place
+    for clip, own in places.items():
+        for (t, place), image in zip(own.items(), store.iter_images(clip, list(own))):
+            yield place, expand_gray(image), store.window(clip, t)
 
 
 @torch.no_grad()

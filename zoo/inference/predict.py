@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import os
-import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -16,7 +15,6 @@ import torch
 
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from components.data.subjects.selection import SubjectLike, format_selection
-from components.visualization.images import write_png
 from registry.advice import public_function
 from registry.findings import Finding
 from registry.io.folders import LeftOut, claim_file
@@ -36,14 +34,12 @@ from zoo.inference.sources import (
     crop_and_open,
     needs_crops,
     open_input,
-    open_temporarily,
-    restrict,
+    open_source,
     should_crop,
 )
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.recordings.cropping import list_croppable
-from zoo.recordings.in_memory import ImageList
 from zoo.recordings.inputs import expand_folder_of_videos
 from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.mask_files import MaskFiles
@@ -81,6 +77,7 @@ class PredictionResult:
     networks: tuple[NetworkPrecision, ...] = ()  # each one's name, precision and the reason
     masks: Path | None = None  # the folder of PNG files
     cutout: Path | None = None  # the transparent video, or the folder of its frames
+    problems: tuple[str, ...] = ()  # a few words on each reason to distrust the points
 
 
 @public_function
@@ -119,7 +116,7 @@ def predict(
             a tensor (3, H, W), in RGB or gray, of integers or of floats in [0, 1]. For several
             recordings, use :func:`predict_recordings`.
         crop: first crop to the subjects, for a model that was trained on such crops and has
-            no detector. The crops go to a temporary folder; points are in pixels of the frame.
+            no detector. They are cut while the frames are read; points are in pixels of the frame.
             By default, only a model whose config has ``data.crop_at_inference`` crops, as one of
             ``discovery_pose`` does, and never a single image.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
@@ -174,10 +171,9 @@ def predict(
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
-    if isinstance(given, ImageList):
-        return _predict_images(predictor, given, crop, masks)
-    with open_temporarily(predictor, given, crop) as (recording, *others):
-        if others:
+    with open_source(predictor, given, crop) as recordings:
+        recording = next(recordings)
+        if next(recordings, None) is not None:
             raise ValueError(
                 f"'{given}' holds several recordings. Give one of them, or use "
                 "zoo.predict_recordings, which yields the tracks of each."
@@ -227,12 +223,8 @@ def predict_recordings(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
     for given in sources:
-        if isinstance(given, ImageList):
-            yield _predict_images(predictor, given, crop, masks)
-            continue
-        with open_temporarily(predictor, given, crop) as recordings:
-            while recordings:  # each is let go, with its timestamps, when it is done
-                recording = recordings.pop(0)
+        with open_source(predictor, given, crop) as recordings:
+            for recording in recordings:
                 yield _find_tracks(predictor, recording, masks)
 
 
@@ -354,7 +346,8 @@ def predict_to_files(
                 has_result = True
                 unread = result.stated - result.frames
                 figures = result.frames, result.found, result.doubtful, result.needs_labels
-                problem = f"{unread} frames cannot be read" * bool(unread)
+                damage = [f"{unread} frames cannot be read"] * bool(unread)
+                problem = "; ".join([*damage, *result.problems])
                 summary.add(name, source, *figures, result.worst_region, problem)
                 if not is_photo:  # thousands of them would each rewrite the table
                     summary.write(create=is_batch)
@@ -387,26 +380,6 @@ def _find_tracks(predictor: Predictor, recording: Recording, masks: bool) -> Tra
         check_has_masks(predictor.model, recording)
     tracks = predictor.run(recording, recording_name(recording.path)).tracks
     return with_masks(tracks, recording, predictor.model if masks else None, predictor.batch_size)
-
-
-def _predict_images(
-    predictor: Predictor, images: ImageList, crop: bool | None, masks: bool
-) -> Tracks:
-    images.background = predictor.preprocess.background_colour
-    if not should_crop(predictor, images, crop):
-        restrict(predictor, images)
-        return _find_tracks(predictor, images, masks)
-    if images.is_single_image:
-        raise ValueError("crop=True needs several frames, and this is one image. Leave it out.")
-    with tempfile.TemporaryDirectory() as temporary:
-        folder = Path(temporary, images.path.name)  # the subjects are followed through files
-        for t, frame in enumerate(images.iter_frames(0, 0)):
-            write_png(folder / f"{t:06d}.png", frame.image)
-        [recording] = crop_and_open(predictor, folder, Path(temporary, "crops"))
-        tracks = _find_tracks(predictor, recording, masks)
-    frames = images.frame_names(folder.name, len(tracks.xy))
-    named = tracks.masks and replace(tracks.masks, frames=frames)
-    return replace(tracks, frames=frames, source=images.media(), masks=named)
 
 
 def _write_results(
@@ -499,4 +472,5 @@ def _write_results(
         filled=0 if tracks.filled is None else int(tracks.filled.sum()),
         masks=mask_files.masks,
         cutout=mask_files.cutout,
+        problems=prediction.problems,
     )

@@ -22,6 +22,7 @@ from registry.build import build
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
+from registry.pickles import opens_old_pickles
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.modules import eval_mode
@@ -59,6 +60,7 @@ from zoo.results.tracks import Tracks
 DEFAULT_TRACKER = "trackers/appearance"
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class Prediction:
     """The tracks of one recording, and what was noticed while finding them."""
@@ -70,6 +72,7 @@ class Prediction:
     is_proofread: bool = False  # the tracks follow the identities of an earlier, proofread result
     precision: str = EXACT  # the lowest in which a network has computed
     networks: tuple[NetworkPrecision, ...] = ()  # the precision of each, with its reason
+    problems: tuple[str, ...] = ()  # a few words on each reason to distrust the points
 
 
 class Predictor:
@@ -139,7 +142,7 @@ class Predictor:
             )
         self.model, self.preprocess = model, preprocess
         self.finder = preprocess.choose_finder(finder, subject)
-        self.subject = subject
+        self.subject = preprocess.choose_subject(subject) if regions is None else subject
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self.flow_interval = flow_interval and int(flow_interval)
@@ -298,6 +301,7 @@ class Predictor:
             _report_cuts(recording, cuts if predicted is None else predicted[cuts].tolist())
             given = self._identities.select(recording, length, proofread)
             sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None
+            lost = recording.find_lost_frames(clip)
             columns, followed = list[Array](), []
             if (fps := self.fps or recording.stated_fps()) and recording.part is not None:
                 fps /= recording.part.step
@@ -321,15 +325,17 @@ class Predictor:
                 columns.append(
                     decode(estimates, individuals, count, is_video, thresholds, pairs, cuts, fuse)
                 )
-                search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
+                is_kept = (individuals >= 0) & ~np.isin(estimates.frames, lost)
+                search.scores.append(score_shown_keypoints(estimates, sizes)[is_kept])
                 followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
             points.append(columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1))
         tracks = self._make_tracks(recording, name, recording.merge_clips(points))
         is_tracked = is_video or all(search.keeps_identities() for search in searches)
+        ranked = (moment for _, moment in sorted(switches, key=lambda item: item[0]))
         tracks = replace(
             tracks,
             tracked=is_tracked,
-            doubtful=tuple(moment for _, moment in sorted(switches, key=lambda item: item[0])),
+            doubtful=(*ranked, *recording.cuts()),
             individuals=self._identities.name(recording, tracks.xy.shape[1], given, followed),
             predicted_frames=predicted,
         )
@@ -340,8 +346,16 @@ class Predictor:
         remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
         num_followed = sum(each.num_poses for each in followed)
         is_anchored = self._identities.labels is None and 0 < num_followed == len(proofread or ())
+        problems = dict.fromkeys(each for s in searches for each in s.diagnostics.problems)
         return Prediction(
-            tracks, distance, remarks, any(needs_labels), is_anchored, plan.precision, plan.networks
+            tracks,
+            distance,
+            remarks,
+            any(needs_labels),
+            is_anchored,
+            plan.precision,
+            plan.networks,
+            tuple(problems),
         )
 
     def _make_searches(
@@ -390,8 +404,7 @@ class Predictor:
         self, tracks: Tracks, recording: Recording, is_video: bool
     ) -> tuple[Tracks, float | None]:
         """Smooth the tracks and fill their gaps; also return how far smoothing moved the points."""
-        distance, doubtful = None, tracks.doubtful
-        tracks = replace(tracks, doubtful=(*doubtful, *recording.cuts()))
+        distance = None
         if self.smooth > 1 and recording.may_be_photographs and self.fps is None:
             reason = "images are smoothed only as a recording, with --fps."
             report_ignored(recording.path, "--smooth", reason)
@@ -402,7 +415,7 @@ class Predictor:
             report_ignored(recording.path, "--fill-gaps", reason)
         elif self.fill_gaps:
             tracks = tracks.fill_gaps(self.fill_gaps)
-        return replace(tracks, doubtful=doubtful), distance
+        return tracks, distance
 
     def check_min_score(self, scores: Array) -> None:
         """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""
@@ -431,6 +444,7 @@ class Predictor:
             times=times,
             calibrated=bool(self.model.calibrated),
             regions=regions,
+            source_digest=recording.fingerprint(),
         )
 
     def _sample_inputs(self, recording: Recording, count: int) -> list[Tensor]:

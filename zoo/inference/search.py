@@ -61,7 +61,8 @@ class Search:
                 "{name} seems to lie on its side: its people are upright only after a quarter "
                 "turn {turn}. Unless they lie or bend over, turn the video and predict it again."
             )
-            write_line(Finding("sideways_video", message, "info", name=name, turn=turn))
+            finding = Finding("sideways_video", message, "info", name=name, turn=turn)
+            self.diagnostics.doubt(finding, "the video seems to lie on its side")
         if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
             self.tracking = replace(tracking, tracker=None)
             if len(estimates.counts) > 1 and estimates.counts.max() > 1:

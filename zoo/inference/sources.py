@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -22,10 +21,11 @@ from registry.runtime.progress import write_line
 from zoo.inference.predictor import Predictor
 from zoo.models.preprocess import ImageLike
 from zoo.models.suitability import warn_if_transparent
-from zoo.recordings.cropping import crop_recording, list_croppable
+from zoo.recordings.cropping import build_reader, crop_recording, describe_search, list_croppable
 from zoo.recordings.in_memory import ImageList, is_path
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording, check_exists, is_single_image
+from zoo.recordings.streamed import MemoryClip, stream_recordings
 
 Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
 
@@ -100,26 +100,66 @@ def crop_and_open(
     predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
 ) -> list[Recording]:
     """Crop an input into the prepared set ``crops``, and open that."""
-    preprocess = predictor.preprocess
-    size = preprocess.crop_size or max(as_pair(preprocess.image_size))  # a set holds squares
     warn_if_transparent(predictor.model, path, None, "--crop")
-    search = predictor.regions, predictor.finder, predictor.subject
-    with use_device(str(next(predictor.model.parameters()).device)):
-        errors = crop_recording(path, crops, size, predictor.crop_scale, *search)
+    search = predictor.crop_scale, predictor.regions, predictor.finder, predictor.subject
+    with use_device(str(_get_device(predictor))):
+        errors = crop_recording(path, crops, _get_crop_size(predictor), *search)
     for name, error in errors.items():
         with (left_out or LeftOut(OSError, ValueError)).trying(name):
             raise error
-    return open_input(predictor, crops)
+    # A set has its recordings in the order in which they were added to their folder.
+    ranks = {file.absolute(): rank for rank, file in enumerate(list_croppable(path))}
+    return sorted(open_input(predictor, crops), key=lambda each: ranks.get(each.path, len(ranks)))
 
 
 @contextmanager
-def open_temporarily(
-    predictor: Predictor, path: Path, crop: bool | None
-) -> Iterator[list[Recording]]:
-    """Open the recordings at a path; their crops, if any, exist until the context ends."""
-    if not should_crop(predictor, path, crop):
-        yield open_input(predictor, path)
-        return
-    list_croppable(path)  # refuses what cannot be cropped
-    with tempfile.TemporaryDirectory() as temporary:
-        yield crop_and_open(predictor, path, Path(temporary, "crops"))
+def open_source(
+    predictor: Predictor, source: Path | ImageList, crop: bool | None
+) -> Iterator[Iterator[Recording]]:
+    """Provide the recordings of a source one by one; crops are cut while their frames are read.
+
+    Raises:
+        OSError, ValueError: the source cannot be read, or cannot be cropped.
+    """
+    if isinstance(source, ImageList):
+        source.background = predictor.preprocess.background_colour
+    with ExitStack() as held:
+        if should_crop(predictor, source, crop):
+            yield _iter_cropped(predictor, source, held)
+        elif isinstance(source, ImageList):
+            restrict(predictor, source)
+            yield iter([source])
+        else:
+            opened = open_input(predictor, source)
+            # Each is let go, with its timestamps, when it is done.
+            yield (opened.pop(0) for _ in range(len(opened)))
+
+
+def _iter_cropped(
+    predictor: Predictor, source: Path | ImageList, held: ExitStack
+) -> Iterator[Recording]:
+    if isinstance(source, Path):
+        list_croppable(source)  # refuses what cannot be cropped
+        warn_if_transparent(predictor.model, source, None, "--crop")
+    elif source.is_single_image:
+        raise ValueError("crop=True needs several frames, and this is one image. Leave it out.")
+    search = describe_search(
+        predictor.crop_scale, predictor.regions, predictor.finder, predictor.subject
+    )
+    device = _get_device(predictor)
+    with use_device(str(device)):
+        reader = build_reader(source if isinstance(source, Path) else MemoryClip(source), search)
+    sizes = _get_crop_size(predictor), predictor.preprocess.image_size
+    for recording in stream_recordings(reader, *sizes, device, held):
+        restrict(predictor, recording)
+        yield recording
+
+
+def _get_crop_size(predictor: Predictor) -> int:
+    """Return the side of the squares that the model's training set has held."""
+    preprocess = predictor.preprocess
+    return preprocess.crop_size or max(as_pair(preprocess.image_size))
+
+
+def _get_device(predictor: Predictor) -> torch.device:
+    return next(predictor.model.parameters()).device

@@ -29,8 +29,8 @@ MAX_STRETCH = 1.3  # of one axis against the other; a frame of 4:3 in a square e
 NUM_DRAWN_CHECKS = 4  # images of one input that a command checks before it draws
 
 
-def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> None:
-    """Warn if frames reach a model distorted, unlike those of its training.
+def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> bool:
+    """Warn and return True if frames reach a model distorted, unlike those of its training.
 
     Args:
         model: one that sees the whole frames.
@@ -40,9 +40,9 @@ def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> 
     """
     preprocess = model.preprocess
     if preprocess is None or preprocess.fit != "stretch":
-        return
+        return False
     if model.entry.dataset not in UNSTRETCHED_DATASETS:
-        return
+        return False
     height, width = as_pair(preprocess.image_size)
     if preprocess.crop is not None:
         sizes = np.array([preprocess.crop[2:]])
@@ -62,6 +62,7 @@ def warn_if_stretched(model: Model, sizes: Array, name: str, hint: str = "") -> 
             "squeezed_images", message, name=name, size=size, model_size=(width, height), hint=hint
         )
         write_line(finding)
+    return bool(len(distorted))
 
 
 def warn_if_transparent(model: Model, path: Path, background: Colour | None, reader: str) -> None:

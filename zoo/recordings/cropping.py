@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import sqlite3
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
@@ -13,16 +14,52 @@ from components.data.formats.regions import Regions
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import report_skipped
 from components.data.sources.find_clips import Clip, find_clips
+from components.data.store.database import open_database
 from components.data.store.reader import STORE_FILE, FrameStore
+from components.data.store.removal import keep_recordings, list_finished
+from components.data.store.repeat import digest_recording
 from components.data.subjects.find import DEFAULT_FINDER, LABEL_FREE_FINDER, finder_config
+from components.readers.video import Video
 from registry.findings import Finding
 from registry.io.atomic import atomic_write
 from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import VideoRecording, is_single_image, name_of_drawn
+from zoo.recordings.recording import VideoRecording, is_single_image
 
 FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
+NOTHING_CROPPED = "none of its frames could be cropped."
+NO_RECORDINGS = {"raw": (), "subject": None}
+
+
+def describe_search(
+    crop_scale: float | None,
+    regions: Regions | None,
+    finder: str | Mapping[str, Any] | None,
+    subject: str | None,
+) -> dict[str, Any]:
+    """Return those arguments of `crop_recording` that are given, for ``readers/video``."""
+    options = {
+        "crop_scale": crop_scale or DEFAULT_CROP_SCALE,
+        "regions": regions and regions.to_dict(),
+        "finder": finder and finder_config(finder),
+        "subject": subject,
+    }
+    return {key: value for key, value in options.items() if value is not None}
+
+
+def build_reader(source: Path | Clip, search: Mapping[str, Any]) -> Video:
+    """Return the reader that finds the subjects of an input, given `describe_search`."""
+    from registry.build import build
+
+    node = {"type": "readers/video", **search}
+    node |= {"raw": str(source.absolute())} if isinstance(source, Path) else NO_RECORDINGS
+    reader: Video = build(node, "readers/video", "readers")
+    reader.default_finder = LABEL_FREE_FINDER
+    if isinstance(source, Clip):
+        reader.recordings = [source]
+        reader.select_subjects(search.get("subject"))
+    return reader
 
 
 def crop_recording(
@@ -39,7 +76,7 @@ def crop_recording(
     Args:
         path: a video, a folder of frames, or a folder of either.
         folder: of the prepared set. One that was made with the same options is used as it is,
-            unless a recording has changed since.
+            and only the recordings that are new or have changed since are cropped.
         size: side of the stored crops.
         crop_scale: side of a crop in lengths of its subject; None for the default.
         regions, finder, subject: as for ``readers/video``. With others, the crops are made again.
@@ -48,28 +85,20 @@ def crop_recording(
         For each recording of a folder that has no crops, an error that says why.
     """
     from components.data.store.writer import prepare
-    from registry.build import build
 
-    wanted = str(path.absolute()), crop_scale or DEFAULT_CROP_SCALE
-    search = {
-        "regions": regions and regions.to_dict(),
-        "finder": finder and finder_config(finder),
-        "subject": subject,
-    }
-    search = {key: value for key, value in search.items() if value is not None}
-    options: dict[str, Any] = dict(zip(("raw", "crop_scale"), wanted)) | search
-    reader = build({"type": "readers/video", **options}, "readers/video", "readers")
-    reader.default_finder = LABEL_FREE_FINDER
+    search = describe_search(crop_scale, regions, finder, subject)
+    reader = build_reader(path, search)
+    options = {"raw": str(path.absolute()), **search}
+    wanted = options["raw"], search.pop("crop_scale")
     read = [file for clip in reader.recordings for file in clip.paths]
     read += map(Path, reader.left_out.errors)
-    # --out may lie inside the input folder
-    reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
-    _discard_outdated_crops(folder, path, reader.recordings, search)
+    origin = {"reader": "video", "options": options}
+    _discard_outdated_crops(folder, path, reader.recordings, search, {**origin, "image_size": size})
     store = None
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)
     if store is None or (store.about["options"].get("raw"), store.crop_scale) != wanted:
-        prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
+        prepare(reader, folder, origin=origin, image_size=size)
         store = FrameStore(folder)
         for note in reader.notes:
             if note not in reader.left_out.describe():
@@ -82,14 +111,10 @@ def crop_recording(
             write_line(Finding("other_finder", message, "note", folder=folder, finder=names))
     errors = dict(reader.left_out.errors)
     cropped = set(map(store.file, range(len(store.lengths))))
-    for file in (str(_recording_path(clip).absolute()) for clip in reader.recordings):
+    for file in (str(clip.source.absolute()) for clip in reader.recordings):
         if file not in cropped:
-            errors.setdefault(file, OSError("none of its frames could be cropped."))
+            errors.setdefault(file, OSError(NOTHING_CROPPED))
     return errors
-
-
-def _recording_path(clip: Clip) -> Path:
-    return clip.paths[0] if clip.one_file else clip.paths[0].parent
 
 
 def list_croppable(path: Path) -> list[Path]:
@@ -103,21 +128,18 @@ def list_croppable(path: Path) -> list[Path]:
         raise ValueError(f"--crop needs several frames, and '{path}' is one image. Leave it out.")
     if not path.is_dir():
         return [VideoRecording(path).path]
-    clips = find_clips(path, left_out=LeftOut(OSError))  # cropping names what is left out
-    return list(map(_recording_path, clips))
-
-
-def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
-    """Return whether a clip that was found in an input folder is a result of an earlier call."""
-    file = _recording_path(clip)
-    is_result = name_of_drawn(file) is not None and file.resolve().parent == out.resolve()
-    return is_result and file.resolve() != input_path.resolve()
+    clips = find_clips(path, skipped=[], left_out=LeftOut(OSError))  # cropping names the others
+    return [clip.source for clip in clips]
 
 
 def _discard_outdated_crops(
-    folder: Path, input_path: Path, recordings: Sequence[Clip], search: Mapping[str, Any]
+    folder: Path,
+    input_path: Path,
+    recordings: Sequence[Clip],
+    search: Mapping[str, Any],
+    about: Mapping[str, Any],
 ) -> None:
-    """Delete the crops of an input whose files or options have changed; record its state."""
+    """Delete the crops whose files or options have changed, and record the state of the input."""
     clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
     # The paths count too, because they name the clips and the frames.
     content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
@@ -132,7 +154,9 @@ def _discard_outdated_crops(
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
         if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
             return
-        if is_reoriented or search or stored != prefix + _former_digest(chain.from_iterable(clips)):
+        files = chain.from_iterable(clips)
+        has_changed = is_reoriented or search or stored != prefix + _former_digest(files)
+        if has_changed and not _keep_unchanged(folder, recordings, about):
             write_line(
                 f"{input_path} has changed since it was cropped, or its regions, finder or "
                 "subject have, so it is cropped again."
@@ -141,6 +165,30 @@ def _discard_outdated_crops(
                 file.unlink()
     with atomic_write(fingerprint_file) as temporary:
         temporary.write_text(fingerprint, encoding="ascii")
+
+
+def _keep_unchanged(folder: Path, recordings: Sequence[Clip], about: Mapping[str, Any]) -> bool:
+    """Take all other recordings out of a set; return False if nothing of it is of use."""
+    with (
+        contextlib.suppress(sqlite3.Error),  # a damaged set is made anew
+        contextlib.closing(open_database(folder / STORE_FILE, lock=False)) as database,
+    ):
+        finished = list_finished(database, about)
+        digests = dict(database.execute("SELECT file, digest FROM recordings"))
+        present = {str(clip.source): clip for clip in recordings if str(clip.source) in finished}
+        changed = [file for file in present if digest_recording(Path(file)) != digests.get(file)]
+        # A new recording of the same name gives both longer ones.
+        kept = [
+            file
+            for file, clip in present.items()
+            if file not in changed and f"{finished[file][0]}/".startswith(f"{clip.name}/")
+        ]
+        if kept:
+            keep_recordings(database, kept)
+            for file in changed:
+                write_line(f"{file} has changed since it was cropped, so it is cropped again.")
+        return bool(kept)
+    return False
 
 
 def _is_mirrored_or_oblique(clip: Clip) -> bool:

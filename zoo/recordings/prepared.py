@@ -1,8 +1,10 @@
-"""The clips of a prepared set, as the recordings that they were cut from."""
+"""The clips of a prepared set or of a subject finder, as the recordings that they were cut from."""
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 from pathlib import Path
 
 import numpy as np
@@ -15,28 +17,33 @@ from components.data.media.images import image_size
 from components.data.media.resize import fit_affine
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store.reader import STORE_FILE, FrameStore
+from components.data.store.replaced import is_replaced
+from components.data.subjects.find import FILE_FINDER
 from registry.assignment import match
 from registry.data.loader import evenly_spaced
+from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
-from registry.runtime.progress import track_progress
+from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
+from zoo.recordings.crops import Crops
 from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 from zoo.recordings.recording import Recording, video_size
 
 
 class PreparedRecording(Recording):
-    """The clips that a prepared set holds of one recording.
+    """The clips that were cut from one recording, whether a prepared set holds them or not.
 
     Clips that overlap in time are different individuals; one that starts after another has ended
-    may continue it. Frames that no clip covers stay on the time axis, without points.
+    may continue it. Frames that no clip covers stay on the time axis, without points, and so do
+    those in which the finder has lost the subject of a clip.
 
     A set that was prepared with regions has these, and each clip belongs to one of them.
     """
 
     is_prepared = True
 
-    def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
+    def __init__(self, store: Crops, file: str, clips: Sequence[int]) -> None:
         self.store, self.path, self.clips = store, Path(file), clips
         if self.path.is_file() and is_video(self.path):
             self.reader = store.open_video(clips[0])
@@ -86,26 +93,56 @@ class PreparedRecording(Recording):
         """The database of the set."""
         return self.store.root / STORE_FILE
 
+    @cached_property
+    def is_replaced(self) -> bool:
+        """Whether the recording has changed since its set was prepared; a line says so once."""
+        if not isinstance(self.store, FrameStore) or not is_replaced(self.store, self.clips[0]):
+            return False
+        message = (
+            "'{name}' has changed since '{root}' was prepared. The points and masks are those of "
+            "its earlier content, and are not drawn on it. Give the recording itself, or prepare "
+            "it again with another --out."
+        )
+        write_line(Finding("replaced_recording", message, name=self.path, root=self.store.root))
+        return True
+
     def frames_to_check(self) -> set[int]:
         """Return no frames, since a set is often the training data itself."""
         return set()
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
-        """Yield the stored crops, each with its place in the recording."""
+        """Yield the crops, each with its place in the recording."""
         indices = self._chosen(clip)[start:].tolist()
-        for t in track_progress(indices, len(indices), self.store.name(clip)):
-            affine = fit_affine((0, 0), crop=self.store.window(clip, t))
-            yield Frame(self.store.image(clip, t), affine)
+        crops = zip(indices, self.store.iter_images(clip, indices))
+        for t, image in track_progress(crops, len(indices), self.store.name(clip)):
+            yield Frame(image, fit_affine((0, 0), crop=self.store.window(clip, t)))
+
+    def find_lost_frames(self, clip: int) -> Array:
+        """Return the frames of a pass that have no mask, if that says the subject was not seen.
+
+        Rough masks miss a subject that rests, and the user may give masks for some frames only.
+        """
+        finding = self.store.finding(clip)
+        is_sparse = finding.get("sparse_masks", finding.get("finder") == FILE_FINDER)
+        if is_sparse or finding.get("rough_masks", True):
+            return super().find_lost_frames(clip)
+        chosen = self._chosen(clip).tolist()
+        return np.flatnonzero([self.store.subject_png(clip, t) is None for t in chosen])
+
+    def list_doubts(self) -> list[str]:
+        """Return the finder's doubts about its clips."""
+        doubts = (self.store.finding(clip).get("doubt") for clip in self.clips)
+        return list(dict.fromkeys(filter(None, doubts)))
 
     def sample_crops(self, count: int) -> list[Frame]:
-        """Return up to ``count`` of the stored crops, from all over its first clip."""
+        """Return up to ``count`` of the crops, from all over its first clip."""
         clip = self.clips[0]
         indices = self._chosen(clip)
         chosen = indices[evenly_spaced(len(indices), count)]
-        return [Frame(self.store.image(clip, t)) for t in chosen.tolist()]
+        return [Frame(image) for image in self.store.iter_images(clip, chosen.tolist())]
 
     def expected_length(self) -> int:
-        """Return the number of stored crops."""
+        """Return the number of crops."""
         return sum(len(self._chosen(clip)) for clip in self.clips)
 
     def is_from_video(self) -> bool:
@@ -136,7 +173,7 @@ class PreparedRecording(Recording):
         return np.nan_to_num(self.merge_clips(places), nan=-1).astype(np.int32)
 
     def cuts(self) -> list[PossibleIdSwitch]:
-        """Return the start of each merged clip, except in a region that holds one animal."""
+        """Return where a clip continues an individual, except in a region that holds one animal."""
         return self._cuts
 
     def _merge(
@@ -160,11 +197,15 @@ class PreparedRecording(Recording):
         if count is None and all(numbers):  # the finder knows which clips show one subject
             individuals = [sorted(set(numbers)).index(number) for number in numbers]
         merged = np.full((shape[0], count or max(individuals) + 1, *shape[1:]), np.nan, np.float32)
+        begun: set[int] = set()
         for clip, individual in zip(clips, individuals):
-            merged[self._rows[clip][self._chosen(clip)], individual] = by_clip[clip][:, 0]
-            if count != 1:
+            rows = self._rows[clip][self._chosen(clip)]
+            merged[rows, individual] = by_clip[clip][:, 0]
+            merged[rows[self.find_lost_frames(clip)], individual] = np.nan
+            if count != 1 and individual in begun:
                 cut = PossibleIdSwitch(spans[clip][0], (first + individual,), "another clip")
                 self._cuts.append(cut)
+            begun.add(individual)
         return merged
 
     def _region_name(self, clip: int) -> str | None:
@@ -186,10 +227,12 @@ class PreparedRecording(Recording):
 
     def frame_sizes(self, num_frames: int) -> Array | None:
         """Return the sizes of the recording's frames, not those of the crops."""
-        if self.images and all(image.is_file() for image in self.images):
-            return np.array([image_size(image) for image in self.images])
+        is_present = not self.is_replaced
+        if is_present and self.images:
+            with contextlib.suppress(OSError):  # one is gone or damaged
+                return np.array([image_size(image) for image in self.images])
         size = self.store.recording_size(self.clips[0])
-        if size is None and self.reader is not None:
+        if is_present and size is None and self.reader is not None:
             size = video_size(self.reader)
         return None if size is None else np.broadcast_to(size, (num_frames, 2))
 
@@ -214,19 +257,23 @@ class PreparedRecording(Recording):
         self._rows = {c: np.fromiter(map(int, self._stored_names(c)), np.int64) for c in self.clips}
         num_frames = max(int(rows.max()) for rows in self._rows.values()) + 1
         times = self.store.recording_timestamps(self.clips[0])
-        if times is None and self.reader is not None:
+        if times is None and self.reader is not None and not self.is_replaced:
             times = self.reader.timestamps()
         if times is not None and len(times) >= num_frames:  # a shorter video is another one
             self._times, num_frames = times, len(times)
-        elif self.reader is not None:
-            num_frames = max(num_frames, len(self.reader))
+        else:
+            num_frames = max(num_frames, self._count_frames())
         self._indices = np.arange(num_frames)
         return num_frames
+
+    def _count_frames(self) -> int:
+        """Return the length of a recording whose frames are numbered; 0 if it is unknown."""
+        return 0 if self.reader is None or self.is_replaced else len(self.reader)
 
     def _index_images(self) -> int:
         """Make the time axis from file names; return its length."""
         names = {name for clip in self.clips for name in self._stored_names(clip)}
-        on_disk = [image.name for image in list_images(self.path)] if self.path.is_dir() else []
+        on_disk = [] if self.is_replaced else [image.name for image in list_images(self.path)]
         is_cropped = self.store.crop_scale is not None
         if is_cropped:  # the set lacks the frames in which nothing was seen
             names.update(on_disk)

@@ -21,6 +21,9 @@ from components.data.media.downscale import MIN_PIXELS, iter_downscaled
 from components.data.media.files import VIDEO_SUFFIXES, is_heif, is_image
 from components.data.media.frame_iterators import list_images
 from components.data.media.images import read_frame, read_image
+from components.data.media.own_results import CUTOUT_SUFFIXES as CUTOUT_SUFFIXES
+from components.data.media.own_results import MASKS_SUFFIX as MASKS_SUFFIX
+from components.data.media.own_results import TABLE_SUFFIX as TABLE_SUFFIX
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import Colour, read_on
@@ -32,11 +35,10 @@ from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.models.preprocess import Preprocess
+from zoo.recordings.fingerprint import UNKNOWN_CONTENT, take_fingerprint
 from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 
-TABLE_SUFFIX, MASKS_SUFFIX = "_landmarks.csv", "_masks"  # of what predict writes, after the name
-CUTOUT_SUFFIXES = {"webm": "_cutout.webm", "mov": "_cutout.mov", "png": "_cutout"}  # by format
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
 
@@ -80,6 +82,11 @@ class Recording(ABC):
     def data_file(self) -> Path:
         """The file that the frames are read from."""
         return self.path
+
+    @property
+    def is_replaced(self) -> bool:
+        """Whether `path` shows something else than the frames that it yields; then draw nothing."""
+        return False
 
     def restrict(self, regions: Regions | None, part: range | None) -> None:
         """Limit the recording to regions of its frames, and to the frames with some numbers.
@@ -159,6 +166,14 @@ class Recording(ABC):
         """Return where `merge_clips` has continued an individual with a clip of any animal."""
         return []
 
+    def find_lost_frames(self, clip: int) -> Array:
+        """Return the indices of those frames of a pass in which the subject is known to be lost."""
+        return np.zeros(0, int)
+
+    def list_doubts(self) -> list[str]:
+        """Return why a subject finder is unsure that it has cropped the right subject."""
+        return []
+
     def timing(self, num_frames: int, fps: float | None) -> tuple[float | None, Array | None]:
         """Return the frame rate and the times (T,) in seconds, once the clips are merged.
 
@@ -197,6 +212,10 @@ class Recording(ABC):
     def media(self) -> str | list[str]:
         """Return the absolute path of the video, or those of the images."""
         return [str(image.absolute()) for image in self.images] or str(self.path.absolute())
+
+    def fingerprint(self) -> str:
+        """Return ``Tracks.source_digest`` for `media`."""
+        return take_fingerprint(self.media(), UNKNOWN_CONTENT if self.is_replaced else None)
 
 
 class VideoRecording(Recording):

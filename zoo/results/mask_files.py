@@ -28,12 +28,17 @@ class MaskFiles:
         """Choose the paths before the work begins; see ``predict_to_files``.
 
         Raises:
-            ValueError: one is an input.
+            ValueError: one is an input, or the recording of a cut-out has been replaced.
             OSError: a folder has been edited, or the recording of a cut-out is gone.
         """
         if cutout and not recording.path.exists():
             raise FileNotFoundError(
                 f"a cut-out needs '{recording.path}', which is gone. Leave out --cutout."
+            )
+        if cutout and recording.is_replaced:
+            raise ValueError(
+                f"a cut-out needs '{recording.path}' as it was prepared, but it has changed. Give "
+                "the recording itself, or leave out --cutout."
             )
         if cutout and recording.reader is None:  # images may differ in size
             cutout = "png"

@@ -20,7 +20,9 @@ from zoo.results.tracks import Tracks
 def write_overlays(
     recording: Recording, tracks: Tracks, folder: OutputFolder, name: str
 ) -> tuple[Path, ...]:
-    """Write ``NAME_landmarks.mp4``, or a PNG per image; nothing if the recording is gone."""
+    """Write ``NAME_landmarks.mp4``, or a PNG per image; none of a gone or replaced recording."""
+    if recording.is_replaced:
+        return ()
     if recording.reader is not None:
         path = folder.reserve(f"{name}_landmarks.mp4")
         recording.reader.skip_color_if_gray()

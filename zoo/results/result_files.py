@@ -14,6 +14,7 @@ from registry.io.atomic import rename_with_retry
 from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import write_line
 from zoo.package.writer import staging_folder
+from zoo.recordings.fingerprint import check_unchanged
 from zoo.recordings.recording import MASKS_SUFFIX, TABLE_SUFFIX, VideoRecording
 from zoo.results.output_folder import OutputFolder
 from zoo.results.overlays import write_overlays
@@ -35,7 +36,7 @@ class ResultFiles:
 
     Raises:
         FileNotFoundError: the recording, or the record beside the table, is gone.
-        ValueError: the path is no such table, or a result was changed since it was written.
+        ValueError: the path is no such table, or a result or the recording has changed since.
         ConfigError: the library of one of its formats is not installed.
     """
 
@@ -170,4 +171,7 @@ def _locate_recording(tracks: Tracks, recording: str | Path | None) -> Tracks:
                 f"there is no file '{file}', in which these landmarks were found. Give the {kind} "
                 "with --video PATH."
             )
+    if recording is None:
+        advice = "If it still shows the same frames, give it with --video PATH."
+        check_unchanged(source, tracks.source_digest, advice)
     return replace(tracks, source=source)

@@ -12,6 +12,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.store.reader import is_prepared
 from registry.type_aliases import Array
+from zoo.recordings.fingerprint import check_unchanged
 from zoo.recordings.in_memory import ImageList, is_path
 from zoo.recordings.recording import ImageRecording, Recording, VideoRecording, is_single_image
 
@@ -29,6 +30,7 @@ def open_source(tracks: TracksLike, source: Any = None) -> Recording:
 
     Raises:
         FileNotFoundError: the recording is unknown or gone.
+        ValueError: it has changed since the tracks were found.
     """
     if source is None or (is_path(source) and is_prepared(Path(source))):  # that has only crops
         if not has_source(tracks):
@@ -37,6 +39,8 @@ def open_source(tracks: TracksLike, source: Any = None) -> Recording:
                 f"the recording of these tracks {problem}. Give it as the argument `source`."
             )
         source = tracks.source
+        advice = "If it still shows the same frames, give it as the argument `source`."
+        check_unchanged(source, tracks.source_digest, advice)
     if not is_path(source):
         return ImageList(source)
     path = Path(source)

@@ -53,7 +53,8 @@ class Tracks:
             frames are evenly spaced.
         tracked: whether an individual is the same animal in all frames. If not, as for unrelated
             images, its number only tells the instances of one frame apart.
-        doubtful: the moments at which identities may be wrong, the most doubtful first.
+        doubtful: the moments at which identities may be wrong, the most doubtful first. With
+            crops, these are the starts of the clips that continue an individual.
         calibrated: whether a score is the probability that its point is right, as for a model from
             ``fit``.
         individuals: the N names, if the individuals have more than their numbers from 1.
@@ -65,6 +66,8 @@ class Tracks:
             predicted; else None. Frame ``t`` is still at ``xy[t]``, and the others are NaN.
         masks: :class:`zoo.Masks`, of which ``masks[t, n]`` is (H, W) bool; or None. See the
             argument ``masks`` of :func:`zoo.predict`.
+        source_digest: identifies the content that ``source`` had; "" if unknown. Nothing is drawn
+            on files that have changed since, unless a method is given them as ``source``.
     """
 
     names: Sequence[str]
@@ -84,6 +87,7 @@ class Tracks:
     regions: Regions | None = None
     predicted_frames: Array | None = None
     masks: Masks | None = None
+    source_digest: str = ""
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -158,7 +162,8 @@ class Tracks:
             source: as for :meth:`plot`.
 
         Raises:
-            OSError, ValueError: the recording cannot be read, or the path cannot be written.
+            OSError, ValueError: the recording cannot be read or has changed, or the path cannot be
+                written.
         """
         from zoo.results.clips import save_overlay
         from zoo.results.source_frames import open_source
@@ -224,7 +229,7 @@ class Tracks:
         the times; ``dlc`` and ``dlc-h5`` nothing more. ``csv``, ``tidy`` and ``coco`` round scores
         to four decimals. All but ``npz``, ``csv`` and ``coco`` store missing scores as 1.
         ``csv``, ``tidy`` and ``coco`` keep ``filled``; elsewhere, such a point has only its score
-        of 0. Only ``npz`` keeps ``regions`` and ``predicted_frames``.
+        of 0. Only ``npz`` keeps ``regions``, ``predicted_frames`` and ``source_digest``.
 
         Any other file of one recording that ``fit --labels`` takes can be read too, also after it
         was sorted or edited. Frame ``t`` of a video is at ``xy[t]``, and NaN if the file lacks it.
@@ -282,10 +287,12 @@ class Tracks:
         return table[np.isin(frame, self.predicted_frames)].reset_index(drop=True)
 
     def individual(self, index: int) -> Tracks:
-        """Return the tracks of one individual, counted from 0; their N is 1."""
+        """Return the tracks of one individual, counted from 0, with its doubtful moments."""
         name = self.individuals and (self.individuals[index],)
         arrays = self._map_points(lambda values: values[:, index, None])
-        return replace(self, **arrays, doubtful=(), individuals=name, regions=None)
+        own = (each for each in self.doubtful if index % self.xy.shape[1] in each.individuals)
+        doubtful = tuple(replace(moment, individuals=(0,)) for moment in own)
+        return replace(self, **arrays, doubtful=doubtful, individuals=name, regions=None)
 
     def _map_points(self, function: Callable[[Array], Array]) -> dict[str, Any]:
         """Apply a function to each field whose first axes are (T, N)."""
@@ -444,6 +451,7 @@ def to_labels(tracks: Tracks) -> Labels:
         calibrated=tracks.calibrated,
         regions=tracks.regions,
         predicted_frames=tracks.predicted_frames,
+        source_digest=tracks.source_digest,
     )
 
 
@@ -469,4 +477,5 @@ def from_labels(labels: Labels) -> Tracks:
         filled=filled_to_dense(labels),
         regions=labels.regions,
         predicted_frames=labels.predicted_frames,
+        source_digest=labels.source_digest,
     )

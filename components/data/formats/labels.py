@@ -81,6 +81,7 @@ class Labels:
             which calls the first ``source``.
         format: of the file: deeplabcut, sleap, label_studio or npz; empty for the others.
         notes: what the reader has left out or changed.
+        source_digest: as in ``zoo.Tracks``.
     """
 
     names: tuple[str, ...]
@@ -110,6 +111,7 @@ class Labels:
     predicted_frames: Array | None = None
     format: str = ""
     notes: tuple[str, ...] = ()
+    source_digest: str = ""
 
     def __post_init__(self) -> None:
         n, j, f = len(self.frame_ids), len(self.names), len(self.frames)

@@ -55,6 +55,7 @@ def read_npz(path: str | os.PathLike[str]) -> Labels:
             calibrated=bool(about.get("calibrated")),
             regions=parse_regions(json.loads(about["regions"])) if "regions" in about else None,
             format="npz",
+            source_digest=about.get("source_digest", ""),
             **arrays,
         )
     except (LookupError, TypeError, ValueError, EOFError, BadZipFile, zlib.error) as error:
@@ -88,6 +89,8 @@ def write_npz(path: Path, labels: Labels, record: dict[str, Any] | None = None) 
     }
     if labels.regions is not None:
         about["regions"] = json.dumps(labels.regions.to_dict())
+    if labels.source_digest:
+        about["source_digest"] = labels.source_digest
     if record is None:
         arrays |= about | {"fps": labels.fps or math.nan, "doubtful": json.dumps(about["doubtful"])}
         arrays["edges"] = np.array(labels.edges, int).reshape(-1, 2)

@@ -46,6 +46,12 @@ def check_crop(crop: Crop | None, size: tuple[int, int], place: str) -> None:
         )
 
 
+def overlaps_image(crop: Crop, size: tuple[int, int]) -> bool:
+    """Return whether a crop has a pixel of an image of (width, height), as `fit_image` needs."""
+    left, top, width, height = crop
+    return max(left, 0) < min(left + width, size[0]) and max(top, 0) < min(top + height, size[1])
+
+
 def fit_image(
     image: Array,
     image_size: ImageSize,

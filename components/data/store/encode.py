@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 
 from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.grayscale import squeeze_gray
-from components.data.media.resize import fit_image, source_window
+from components.data.media.resize import Crop, fit_image, source_window
 from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.sources.find_clips import RecordedClip
 from components.data.store.database import open_database
@@ -108,10 +108,7 @@ def encode_clip(
     rows = RowBuffer(spool_dir if spool_dir is not None and spool_dir.is_dir() else None)
     skipped: list[tuple[str, str]] = []
     length = len(clip.frames) or (0 if clip.boxes is None else len(clip.boxes))
-    read = (
-        clip.images.iter_gray_or_rgb if isinstance(clip.images, CachedVideoFrames) else clip.images
-    )
-    images: Iterable[Any] = [None] * length if read is None else read()
+    images: Iterable[Any] = [None] * length if clip.images is None else iter_clip_images(clip)
     num_read, original_size, sizes_differ = 0, None, False
     for t, image in enumerate(images):
         name = clip.frames[t] if t < len(clip.frames) else f"{t:06d}"
@@ -122,7 +119,7 @@ def encode_clip(
             skipped.append((clip.name, f"it has more frames than the {length} that are annotated"))
             break
         num_read = t + 1
-        box = None if clip.boxes is None else tuple(np.rint(clip.boxes[t]).astype(int).tolist())
+        box = round_box(clip, t)
         if box is not None and min(box[2:]) < 1:
             skipped.append((f"{clip.name}/{name}", f"its box {box} is empty"))
             continue
@@ -135,11 +132,10 @@ def encode_clip(
             original_size = image.shape[1::-1]
             window = source_window(original_size, fit, box)
             try:
-                resized = fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
+                data = encode_crop(image, window, size, suffix)
             except ValueError as error:  # a box outside the image
                 skipped.append((f"{clip.name}/{name}", str(error)))
                 continue
-            data = _encode_image(resized, suffix)
             checksum = zlib.crc32(data)
         subject = encode_subject(clip, t, window, size)
         rows.append((name, *window, data, checksum, encode_points(clip, t), *subject))
@@ -156,6 +152,32 @@ def encode_clip(
             timestamps = clip.reader.timestamps()
     size_if_constant = None if sizes_differ else original_size
     return EncodedClip(rows, skipped, size_if_constant, background, timestamps)
+
+
+def iter_clip_images(clip: RawClip) -> Iterable[Any]:
+    """Return the frames of a clip, or the error of each; gray ones may be (H, W)."""
+    assert clip.images is not None
+    if isinstance(clip.images, CachedVideoFrames):
+        return clip.images.iter_gray_or_rgb()
+    return clip.images()
+
+
+def round_box(clip: RawClip, t: int) -> Crop | None:
+    """Return the box of a frame in whole pixels; None if the clip shows whole frames."""
+    if clip.boxes is None:
+        return None
+    left, top, width, height = np.rint(clip.boxes[t]).astype(int).tolist()
+    return left, top, width, height
+
+
+def encode_crop(image: NDArray[np.uint8], window: Crop, size: int, suffix: str) -> bytes:
+    """Return a window of a frame as a set stores it: a JPEG or PNG file with this side.
+
+    Raises:
+        ValueError: the window lies outside the frame.
+    """
+    resized = fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
+    return _encode_image(resized, suffix)
 
 
 def _encode_image(image: Any, suffix: str) -> bytes:

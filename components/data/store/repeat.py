@@ -9,7 +9,7 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.media.files import is_image
+from components.data.media.frame_iterators import list_images
 from components.data.store.encode import encode_points
 from components.data.store.searches import recall_notes, record_search
 from registry.errors import ConfigError
@@ -18,6 +18,14 @@ from registry.raw import RawClip
 
 EDITED_LABELS_FILE = "points.csv"  # in a set: `annotate`'s copy of the labels, which `fit` prefers
 CLIP_OR_ITS_FRAMES = "name = ?1 OR substr(name, 1, length(?1) + 1) = ?1 || '/'"
+
+
+def digest_recording(path: Path) -> str | None:
+    """Return the digest of a video or of a folder's images; None if they cannot be read."""
+    try:
+        return digest_files(sorted(list_images(path)) if path.is_dir() else [path])
+    except OSError:
+        return None
 
 
 class Comparison:
@@ -101,12 +109,8 @@ class Comparison:
 
     def _check_content(self, clip: RawClip) -> None:
         """Compare a video or a folder of frames with its recorded digest, or record that."""
-        file, path = clip.file, Path(clip.file)
-        try:
-            digest = digest_files(
-                sorted(f for f in path.iterdir() if is_image(f)) if path.is_dir() else [path]
-            )
-        except OSError:  # reading its frames reports that
+        file = clip.file
+        if (digest := digest_recording(Path(file))) is None:  # reading its frames reports that
             return
         query = "SELECT digest FROM recordings WHERE file = ?"
         stored = self.database.execute(query, (file,)).fetchone()

@@ -255,7 +255,7 @@ def test_no_gap_is_filled_between_two_clips(model, clip, tmp_path, monkeypatch):
     prepare(Pieces(clip), tmp_path / "set", origin={"reader": "test", "options": {}})
     tracks = zoo.predict(model, tmp_path / "set", fill_gaps=20)
     assert not tracks.filled.any()
-    assert tracks.doubtful == ()
+    assert [(each.frame, each.individuals) for each in tracks.doubtful] == [(20, (0,))]
 
 
 def test_smoothing_takes_away_jumps_and_says_by_how_much():

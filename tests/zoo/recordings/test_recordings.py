@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import os
+import sqlite3
 import subprocess
 from importlib import import_module
 
@@ -77,6 +79,9 @@ def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_ea
     assert np.abs(original - expected[int(store.frame_name(0, 5))]).mean() < 1
     assert np.abs(store.open_video(0).read(5)[..., 0] - expected[5]).mean() < 1
     del store
+    if is_earlier_release:
+        with contextlib.closing(sqlite3.connect(tmp_path / "set/frames.sqlite")) as database:
+            database.executescript("DELETE FROM about WHERE key = 'release'")
     crop_recording(video, tmp_path / "set", 32, None)  # `predict --crop` crops it anew
     assert np.abs(FrameStore(tmp_path / "set").open_video(0).read(5)[..., 0] - shown[5]).mean() < 1
 

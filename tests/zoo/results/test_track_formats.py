@@ -322,7 +322,7 @@ def test_pandas_keeps_a_first_frame_without_animals(individuals, tmp_path):
 
 def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):
     tracks = replace(make_tracks(2), doubtful=(PossibleIdSwitch(7, (0, 1), "close, or lost"),))
-    for later in (tracks.individual(0), replace(make_tracks(2), tracked=False)):
+    for later in (make_tracks(1), replace(make_tracks(2), tracked=False)):
         assert len(OutputFolder(tmp_path, []).write("clip", tracks, [])) == 1
         assert (tmp_path / "clip_doubtful.csv").read_text().splitlines() == [
             "frame,time,individuals,reason",
