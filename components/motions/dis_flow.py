@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-import cv2
 import numpy as np
 import torch
 from torch import Tensor, nn
 from torchvision.transforms.v2.functional import rgb_to_grayscale
 
+from components.data.motion.optical_flow import make_fine_flow
 from components.ops.flow import to_contract
 from registry.roles import MOTIONS
 
@@ -51,19 +51,15 @@ class DisFlow(nn.Module):
         self.smoothness, self.iterations = smoothness, iterations
 
     def forward(self, driving: Tensor, source: Tensor) -> Tensor:
-        # Any: the stub asks for an initial flow, which may be None
-        estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-        estimator.setFinestScale(0)
-        estimator.setPatchSize(self.patch_size)
-        estimator.setPatchStride(self.patch_stride)
-        estimator.setVariationalRefinementAlpha(self.smoothness)
-        estimator.setVariationalRefinementIterations(self.iterations)
+        estimate = make_fine_flow(
+            self.patch_size, self.patch_stride, self.smoothness, self.iterations
+        )
         first, second = (
             rgb_to_grayscale(images.detach())[:, 0].mul(255).round().clamp(0, 255).byte().cpu()
             for images in (driving, source)
         )
         pairs = zip(first.contiguous().numpy(), second.contiguous().numpy(), strict=True)
-        flow = np.stack([estimator.calc(*pair, None) for pair in pairs])
+        flow = np.stack([estimate(*pair) for pair in pairs])
         return to_contract(torch.from_numpy(flow).to(driving).movedim(-1, 1))
 
     def example(self, make: Example) -> tuple[Tensor, ...]:

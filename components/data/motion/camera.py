@@ -22,6 +22,7 @@ from components.data.motion.foreground import (
     find_blobs,
 )
 from components.data.motion.medians import median_image
+from components.data.motion.optical_flow import sparse_flow
 from registry.type_aliases import Array
 
 CORNER_CELL_SIZE = 40  # pixels; corners are detected in each cell of a grid
@@ -150,10 +151,10 @@ def _track_corners(first: Array, second: Array, hidden: Array | None = None) -> 
     gray: list[Any] = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY) for frame in (first, second)]
     # corners from every cell, because the strongest ones often lie on the subject
     height, width = gray[0].shape
-    window = (TRACKING_WINDOW if hidden is None else NARROW_WINDOW,) * 2
+    window = TRACKING_WINDOW if hidden is None else NARROW_WINDOW
     is_free = np.ones((height, width), np.uint8)
     if hidden is not None:
-        is_free -= cv2.dilate(hidden.astype(np.uint8), np.ones(window))
+        is_free -= cv2.dilate(hidden.astype(np.uint8), np.ones((window, window)))
     cell_corners: list[Array] = [np.empty((0, 1, 2), np.float32)]
     for top in range(0, height, CORNER_CELL_SIZE):
         for left in range(0, width, CORNER_CELL_SIZE):
@@ -164,9 +165,8 @@ def _track_corners(first: Array, second: Array, hidden: Array | None = None) -> 
     points = np.concatenate(cell_corners)
     if not len(points):
         return points, points
-    lucas_kanade: Any = cv2.calcOpticalFlowPyrLK  # its type stub does not allow None
-    tracked, status, _ = lucas_kanade(*gray, points, None, winSize=window, maxLevel=4)
-    is_tracked = status.ravel() == 1
+    tracked = sparse_flow(gray[0], gray[1], points, window, levels=4)
+    is_tracked = np.isfinite(tracked[:, 0, 0])
     return points[is_tracked], tracked[is_tracked]
 
 

@@ -1,4 +1,4 @@
-"""Optical flow of frames: an estimator without weights, and a cache on disk.
+"""Optical flow of frames: all estimators without weights, and a cache on disk.
 
 A cache is a folder with `index.json`, which describes the frames, and one array per clip, (frames,
 gaps, h, w, 2) float16: the displacement of each pixel of a frame to its position in the frame's
@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -44,13 +45,41 @@ def dis_flow(target: Array, source: Array) -> Array:
 
 def dense_flow(first: Array, second: Array) -> Array:
     """Return how far each pixel of a gray image (h, w) moves to the next, (h, w, 2) in pixels."""
-    # Any: the stub asks for an initial flow, which may be None
-    estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
     height, width = first.shape
     if height < MIN_HEIGHT and width > height:
         padding = (0, MIN_HEIGHT - height), (0, 0)
         first, second = (np.pad(image, padding, "edge") for image in (first, second))
-    return np.asarray(estimator.calc(first, second, None))[:height]
+    return np.asarray(_create_dis().calc(first, second, None))[:height]
+
+
+def make_fine_flow(
+    patch_size: int = 8, patch_stride: int = 4, smoothness: float = 20.0, iterations: int = 0
+) -> Callable[[Array, Array], Array]:
+    """Return a `dense_flow` at the images' own resolution; see ``motions/dis_flow``."""
+    estimator = _create_dis()
+    estimator.setFinestScale(0)
+    estimator.setPatchSize(patch_size)
+    estimator.setPatchStride(patch_stride)
+    estimator.setVariationalRefinementAlpha(smoothness)
+    estimator.setVariationalRefinementIterations(iterations)
+    return partial(estimator.calc, flow=None)
+
+
+def _create_dis() -> Any:  # its type stub asks for an initial flow, which may be None
+    return cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
+
+
+def sparse_flow(
+    first: Array, second: Array, points: Array, window: int = 15, levels: int = 3
+) -> Array:
+    """Return where pixels (N, 1, 2) float32 of a gray image are in the next; NaN where lost.
+
+    Lucas and Kanade's method compares squares of `window` pixels, on `levels` halvings.
+    """
+    moved, status, _ = cv2.calcOpticalFlowPyrLK(
+        first, second, points, points.copy(), winSize=(window, window), maxLevel=levels
+    )
+    return np.where(status[..., None] == 1, moved, np.float32(np.nan))
 
 
 def pixel_grid(shape: Sequence[int]) -> Array:

@@ -8,6 +8,7 @@ from itertools import pairwise
 import cv2
 import numpy as np
 
+from components.data.motion.optical_flow import sparse_flow
 from registry.type_aliases import Array
 
 MAX_ROUND_TRIP_ERROR = 0.002  # of forward-backward tracking; the image is 2 wide
@@ -51,10 +52,7 @@ def track_points(before: Array, after: Array, points: Array) -> Array:
         return points
     size = np.array(before.shape[::-1])
     pixels = (((points[known] + 1) * size - 1) / 2).astype(np.float32)[:, None]
-    moved, status, _ = cv2.calcOpticalFlowPyrLK(
-        before, after, pixels, pixels.copy(), winSize=(15, 15)
-    )
-    tracked = np.where(status.astype(bool), moved[:, 0], np.nan).astype(np.float64)
+    tracked = sparse_flow(before, after, pixels)[:, 0].astype(np.float64)
     result = points.copy()
     result[known] = (2 * tracked + 1) / size - 1
     return result

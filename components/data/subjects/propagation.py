@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice, pairwise
-from typing import Any
 
 import cv2
 import numpy as np
 import torch
 
-from components.data.motion.optical_flow import dense_flow, pixel_grid
+from components.data.motion.optical_flow import dense_flow, make_fine_flow, pixel_grid
 from components.data.motion.windows import (
     box_centers,
     boxes_around,
@@ -30,7 +29,6 @@ from registry.type_aliases import Array
 
 VIEW_SIZE = 192  # pixels of the square around the subject, in which the flow is estimated
 VIEW_SCALE = 1.4  # its side, in lengths of the subject
-FINE_PATCH_STRIDE = 4  # pixels
 FINE_LEVEL = 0.45  # of a blurred mask; at a half, its thin parts would vanish
 MAX_MISMATCH = 12.0  # grey levels; a mask counts less where its image has changed by more
 
@@ -78,7 +76,8 @@ def _fill_segment(
     """
     windows = np.linspace(_view_window(first), _view_window(last), len(images))
     views = [_cut_view(image, size, window) for image, window in zip(images, windows)]
-    flow = _fine_flow if is_fine else dense_flow
+    # without the refinement, which smooths a leg's motion away
+    flow = make_fine_flow(iterations=0) if is_fine else dense_flow
     forward = list(_carry(first, windows[0], views[:-1], flow))
     backward = list(_carry(last, windows[-1], views[:0:-1], flow))[::-1]
     masks: list[Mask | None] = []
@@ -94,14 +93,6 @@ def _fill_segment(
 def _to_fine_mask(blend: Array, window: Array, size: tuple[int, int]) -> Array:
     pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL
     return remove_specks(pixels & inside_frame(window.tolist(), size, pixels.shape))
-
-
-def _fine_flow(first: Array, second: Array) -> Array:
-    estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-    estimator.setFinestScale(0)
-    estimator.setPatchStride(FINE_PATCH_STRIDE)
-    estimator.setVariationalRefinementIterations(0)  # it smooths a leg's motion away
-    return np.asarray(estimator.calc(first, second, None))
 
 
 def _view_window(mask: Mask) -> Array:
