@@ -224,6 +224,10 @@ def test_a_model_without_a_detector_takes_each_region_or_its_crops(predict, caps
     tracks = zoo.Tracks.load("out/clip_tracks.npz")
     assert tracks.individuals == NAMES
     assert_tracks(tracks.xy[tracks.predicted], poses[13::4], 3)
+    options = {"crop": True, "regions": "rig.yaml", "frames": slice(13, None, 4)}
+    streamed = zoo.predict(without_detector(), "clip.mp4", **options)
+    assert streamed.individuals == NAMES
+    np.testing.assert_array_equal(streamed.xy, tracks.xy)
 
     Path("rig.yaml").write_text("\n".join(line for line in RIG.split("\n") if "pair" not in line))
     assert predict(words, "plain") == 0
