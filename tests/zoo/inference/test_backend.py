@@ -12,9 +12,10 @@ from torch import nn
 
 import zoo
 from components.data.media.video_writer import write_video
+from components.layers import acceleration, onnx_graph
+from components.layers.acceleration import OnnxNetwork
 from components.layers.networks.light_unet import LightUNet
-from zoo.inference.chain import backend, onnx_graph
-from zoo.inference.chain.backend import OnnxUNet, accelerate
+from zoo.inference.chain.backend import accelerate
 from zoo.inference.predictor import Predictor
 from zoo.recordings.recording import VideoRecording
 
@@ -57,10 +58,10 @@ def clip(tmp_path_factory):
 @pytest.mark.parametrize(("inputs", "halve", "levels"), [(3, True, 2), (5, False, 1)])
 def test_any_batch_height_and_width(inputs, halve, levels, installed, monkeypatch, capsys):
     if not installed:
-        monkeypatch.setattr(backend, "find_spec", lambda name: None)
+        monkeypatch.setattr(acceleration, "find_spec", lambda name: None)
     net = make_net(inputs, halve, levels)
     fast = accelerate(net)
-    assert isinstance(fast.forward, OnnxUNet) == installed
+    assert isinstance(fast.forward, OnnxNetwork) == installed
     for batch, height, width in (1, 8, 8), (3, 16, 40), (2, 48, 24):
         assert_same_outputs(fast, net, (batch, inputs, height, width))
     assert not capsys.readouterr().err
@@ -70,8 +71,8 @@ def test_nested_networks_are_swapped_in_a_copy_with_the_same_state():
     given = nn.ModuleDict({"a": make_net(), "b": nn.Sequential(make_net()), "c": nn.Linear(2, 2)})
     before = {name: values.clone() for name, values in given.state_dict().items()}
     fast = accelerate(given)
-    assert isinstance(fast["a"].forward, OnnxUNet)
-    assert isinstance(fast["b"][0].forward, OnnxUNet)
+    assert isinstance(fast["a"].forward, OnnxNetwork)
+    assert isinstance(fast["b"][0].forward, OnnxNetwork)
     assert not any("forward" in vars(module) for module in given.modules())
     assert all(parameter.requires_grad for parameter in given.parameters())
     for each in given, fast:
@@ -93,7 +94,7 @@ def test_a_failure_is_one_line_and_torch_takes_over(fault, monkeypatch, capsys):
         monkeypatch.setattr(onnxruntime, "InferenceSession", refuse)
     elif fault == "layer":
         nets[0].first[2] = nn.Tanh().eval()
-    else:  # the graph is valid, but wrong
+    else:
         nets[0].head.padding_mode = "replicate"
     fast = accelerate(nets)
     [line] = capsys.readouterr().err.splitlines()
@@ -133,7 +134,7 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
         with zoo.use_precision("float32"):
             tracks = predictor.run(recording, "clip", resume_files).tracks
         net = predictor.make_chain(LENGTH).pose.model.encoder.net
-        return tracks, isinstance(net.forward, OnnxUNet)
+        return tracks, isinstance(net.forward, OnnxNetwork)
 
     expected, is_accelerated = run()
     assert not is_accelerated

@@ -1,0 +1,94 @@
+"""Run a small convolutional network faster on a CPU: in ONNX Runtime, or else from its record."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Sequence
+from importlib.util import find_spec
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from components.layers.onnx_graph import INPUT, to_onnx
+from components.layers.recorded_network import Forward, RecordedNetwork, record_network
+from registry.runtime.onnx_runtime import import_onnxruntime
+from registry.runtime.progress import write_line
+
+TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
+
+
+def can_accelerate(module: nn.Module) -> bool:
+    """Return whether a module is in evaluation mode, in float32 and on the CPU."""
+    is_training = any(layer.training for layer in module.modules())
+    return not is_training and all(
+        p.is_cpu and p.dtype == torch.float32 for p in module.parameters()
+    )
+
+
+class Accelerator:
+    """Converts networks. If ONNX Runtime is installed but fails, one line on stderr says so."""
+
+    def __init__(self) -> None:
+        self._uses_onnx = all(map(find_spec, ("onnx", "onnxruntime")))
+
+    def __call__(self, forward: Forward, shape: Sequence[int]) -> Forward:
+        """Return what computes the same, up to rounding; later changes of weights do not reach it.
+
+        Args:
+            forward: of a module for which `can_accelerate` holds; images -> several maps.
+            shape: (C, H, W) of an image that it takes.
+        """
+        images = torch.rand(1, *shape, generator=torch.Generator().manual_seed(0))
+        fastest = forward
+        try:
+            recorded = record_network(forward, images)
+            fastest = _check(recorded, forward, images)
+            if self._uses_onnx:
+                fastest = _check(OnnxNetwork(recorded), forward, images)
+        except Exception as error:  # the runtime raises all kinds, also while it is imported
+            if self._uses_onnx:
+                reason = str(error).strip().partition("\n")[0]
+                write_line(f"ONNX Runtime failed, so torch is used, which is slower: {reason}")
+            self._uses_onnx = False
+        return fastest
+
+
+@torch.no_grad()
+def _check(converted: Forward, forward: Forward, images: Tensor) -> Forward:
+    for actual, expected in zip(converted(images), forward(images), strict=True):
+        if (actual - expected).abs().max() > TOLERANCE * expected.abs().max():
+            raise ValueError("its results differ from torch's.")
+    return converted
+
+
+class OnnxNetwork:
+    """A recorded network in ONNX Runtime, for any batch size, height and width.
+
+    Threads may call it at the same time; each call uses as many cores as torch would.
+    """
+
+    def __init__(self, network: RecordedNetwork) -> None:
+        self.graph = to_onnx(network)
+        # by number of threads; calls that shared a session would share its threads too
+        self._idle_sessions = defaultdict[int, deque[Any]](deque)
+
+    def __call__(self, images: Tensor) -> tuple[Tensor, ...]:
+        """Return what the network does for images (B, C, H, W)."""
+        num_threads = torch.get_num_threads()
+        idle = self._idle_sessions[num_threads]
+        try:
+            session = idle.pop()
+        except IndexError:
+            session = self._start_session(num_threads)
+        outputs = session.run(None, {INPUT: images.detach().contiguous().numpy()})
+        idle.append(session)
+        return tuple(map(torch.from_numpy, outputs))
+
+    def _start_session(self, num_threads: int) -> Any:
+        onnxruntime = import_onnxruntime()
+        options = onnxruntime.SessionOptions()
+        options.intra_op_num_threads = num_threads
+        # waiting threads would take the cores from torch and from the video's decoder
+        options.add_session_config_entry("session.intra_op.allow_spinning", "0")
+        return onnxruntime.InferenceSession(self.graph, options, ["CPUExecutionProvider"])
