@@ -138,6 +138,7 @@ class SubjectTrack:
             process may call it, so it must be picklable.
         subject: its number from 1, which all tracks of one subject share; 0 if that is unknown.
         candidate: what the finder has taken it for, if that knows classes.
+        unsure: the stretches in which the finder doubts its masks, as ranges of its T frames.
     """
 
     start: int
@@ -147,6 +148,7 @@ class SubjectTrack:
     erase_others: Callable[[Iterable[Any]], Iterator[Any]] | None = None
     subject: int = 0
     candidate: Candidate | None = None
+    unsure: Sequence[range] = ()
 
     @property
     def frames(self) -> range:

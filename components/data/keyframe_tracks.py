@@ -1,8 +1,7 @@
-"""Choose the keyframes of a dataset's clips, and find tracks of points through them."""
+"""Find tracks of points through the keyframes of a dataset's clips."""
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from functools import cache, partial
 from itertools import pairwise
@@ -14,9 +13,9 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.data.motion.cuts import are_photographs, sample_cuts
+from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, FrameId
 from components.data.motion.keypoint_propagation import (
     GRID_SIZE,
-    MAX_KEYFRAME_STEP,
     Transition,
     link_frames,
 )
@@ -27,31 +26,17 @@ from components.ops.stats.patch_features import MIN_FOREGROUND
 from components.ops.stats.skeleton import find_skeleton
 from components.training.fit_encoder import is_frames
 from registry.contract import as_encoding, need
-from registry.data.loader import collate, evenly_spaced, to_batch
+from registry.data.loader import collate, to_batch
 from registry.errors import ConfigError
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
 
-SPAN_LENGTH = 8  # consecutive keyframes, where the clips are too long to be followed whole
 MIN_MASK_SHARE = 0.4  # of a cell; a shin may fill less than half of one
-
-Keyframe = tuple[int, int]  # the number of a clip, and the position in it
-
-
-def select_keyframes(lengths: Sequence[int], max_frames: int) -> list[Keyframe]:
-    """Return up to ``max_frames`` frames of clips of these lengths, in the order of time."""
-    step = min(math.ceil(sum(lengths) / max_frames), MAX_KEYFRAME_STEP)
-    frames = [(clip, t) for clip, length in enumerate(lengths) for t in range(0, length, step)]
-    if len(frames) <= max_frames:
-        return frames
-    span_length = min(SPAN_LENGTH, max_frames)
-    spans = evenly_spaced(len(frames) // span_length, max_frames // span_length)
-    return [frames[span * span_length + i] for span in spans for i in range(span_length)]
 
 
 @torch.no_grad()
 def track_keyframes(
-    dataset: Any, keyframes: Sequence[Keyframe], encoder: Any, count: int, seed: int
+    dataset: Any, keyframes: Sequence[FrameId], encoder: Any, count: int, seed: int
 ) -> tuple[Array, Array]:
     """Return x, y and confidence (T, K, 3) of ``count`` points, and their skeleton (K - 1, 2).
 
@@ -98,7 +83,7 @@ def _encode(encoder: Any, image: Array, mask: Array | None) -> tuple[Tensor, Ten
 
 
 def _estimate_transitions(
-    dataset: Any, clips: Sequence[range], keyframes: Sequence[Keyframe]
+    dataset: Any, clips: Sequence[range], keyframes: Sequence[FrameId]
 ) -> list[Transition | None]:
     """Return how each keyframe moves to the next; None unless they are close in one shot."""
     read = partial(read_rgb, dataset)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from components.data.motion.keyframe_choice import select_spans
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.data.map_style import MapStyleDataset
 from registry.framing import unwrap_dataset
@@ -68,8 +69,6 @@ class PointTracks(MapStyleDataset):
         num_landmarks: int,
         max_frames: int = 480,
     ) -> None:
-        from components.data.keyframe_tracks import select_keyframes  # lazy: this imports torch
-
         if min(num_landmarks, max_frames) < 1:
             raise ValueError("num_landmarks and max_frames must be 1 or more.")
         if not {"features", "foreground"} <= set(encoder.fills):
@@ -81,7 +80,7 @@ class PointTracks(MapStyleDataset):
         self.skeleton: list[tuple[int, int]] = []
         self._encoder: Any = encoder
         self._clips = frame_dataset.clip_ranges()
-        self._keyframes = select_keyframes([len(frames) for _, frames in self._clips], max_frames)
+        self._keyframes = select_spans([len(frames) for _, frames in self._clips], max_frames)
         self._tracks = np.tile(np.array(PLACEHOLDER, np.float32), (len(self), num_landmarks, 1))
 
     def __len__(self) -> int:
@@ -93,6 +92,12 @@ class PointTracks(MapStyleDataset):
         if (self._tracks == np.array(PLACEHOLDER, np.float32)).all():
             del item["keypoints"], item["visible"]
         return item
+
+    def _locate(self, index: int) -> tuple[int, int]:
+        """Return the clip of a keyframe, and its position among all frames of that clip."""
+        clip, t = self._keyframes[index]
+        place: tuple[int, int] = self.frame_dataset._locate_frame(self._clips[clip][1][t])
+        return place
 
     def keypoints(self, index: int) -> None:
         """Return None, since the points are no annotations."""

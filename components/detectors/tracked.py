@@ -133,6 +133,10 @@ class Tracked:
         survey = Survey(self._detector, self._suggest, partial(self._measure_stability, footage))
         if static and self._keeps_static(static, footage, survey):
             return self._find_without_labels(footage, static)
+        return self._follow(footage, survey, static)
+
+    def _follow(self, footage: Footage, survey: Survey, static: Subjects | None) -> Subjects:
+        """Return the subjects that the networks find; without any, those of a static camera."""
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
             search = ShotSearch(footage, survey, self._get_segmenter(footage), progress.update)
@@ -260,7 +264,7 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
         message = "no subject stands out, so the whole image is used. {subject_hint}"
         return Subjects(notes=[Finding("no_subject", message, subject_hint=POINTING_HINT)])
     notes = [
-        *_describe_choice(search, {track.candidate for track in tracks}, footage),
+        *describe_choice(search, {track.candidate for track in tracks}, footage),
         *describe_brief(search.masks, tracks),
         *describe_tracks(tracks, footage),
     ]
@@ -271,7 +275,7 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
     if any(track.label == UNKNOWN and track.candidate in search.candidates for track in tracks):
         notes += describe_pieces(tracks)
     return Subjects(
-        tracks=[_with_whole_crops(track, footage) for track in tracks],
+        tracks=[with_whole_crops(track, footage) for track in tracks],
         notes=notes,
         doubt=doubt,
         candidates=search.candidates,
@@ -279,7 +283,7 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
     )
 
 
-def _with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
+def with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
     """Return a track whose crops also hold a subject that suddenly stretches, as in a leap."""
     if footage.camera.takes_photographs or footage.crop_scale < MIN_FIT:
         return track
@@ -287,7 +291,7 @@ def _with_whole_crops(track: SubjectTrack, footage: Footage) -> SubjectTrack:
     return replace(track, crops=enclose_boxes(crops, track.boxes, footage.fps))
 
 
-def _describe_choice(
+def describe_choice(
     search: ShotSearch, taken: set[Candidate | None], footage: Footage
 ) -> list[Finding]:
     """Return findings on the shots in which the finder has chosen for the user."""

@@ -172,8 +172,10 @@ class Job:
             loss_nodes=cfg.get("losses"),
         )
         to_channels_last(self.module)
+        # A student has no frozen network, but the teacher in its data has.
+        teacher = getattr(self.datasets("train"), "_teacher_network", None)
         plan = choose_precision(
-            self.module,
+            self.module if teacher is None else nn.ModuleDict({"teacher": teacher}),
             select_device(),
             begun=None if self.state is None else self.state.get(PRECISION_KEY, EXACT),
             sample=lambda count: sample_images(self.datasets("train"), count),

@@ -96,6 +96,7 @@ ROWS = {
         "subjects",
         "sources",
         "store",
+        "students",
         "poses",
         "generated",
         "rodents",

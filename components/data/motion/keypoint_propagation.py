@@ -26,7 +26,6 @@ from components.ops.warp import warp
 from registry.type_aliases import Array
 
 GRID_SIZE = 48
-MAX_KEYFRAME_STEP = 4  # frames; over more, the optical flow loses the limbs
 FLOW_SIZE = 256  # pixels
 HEATMAP_DEVIATION = 0.06
 RIDGE_PENALTY = 1.0

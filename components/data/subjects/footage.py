@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
@@ -61,10 +62,14 @@ class Footage:
         picture: the rows and columns of a downscaled frame that lie within its bars, if any.
         has_one_size: whether all frames have the same size.
         blank_frames: the numbers of those that are all black, white or grey.
+        work_dir: a folder, perhaps not yet made, in which a finder may keep what lets an
+            interrupted search resume; None if there is none.
 
     Raises:
         ValueError: the prompt is not within a frame.
     """
+
+    work_dir: Path | None = None
 
     def __init__(
         self,
@@ -133,6 +138,15 @@ class Footage:
         """The `samples` without their bars."""
         rows, columns = self.picture
         return self.samples[:, rows, columns]
+
+    @cached_property
+    def shots(self) -> list[range]:
+        """The frames from each cut to the next."""
+        return [range(*ends) for ends in pairwise((0, *self.camera.cuts, self.num_frames))]
+
+    def get_shot(self, number: int) -> range:
+        """Return the shot of a frame."""
+        return self.shots[bisect_right(self.camera.cuts, number)]
 
     @cached_property
     def distinct_frames(self) -> list[int]:

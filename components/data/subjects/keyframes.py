@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import math
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
-from typing import TypeVar
 
 import cv2
 import numpy as np
 
+from components.data.motion.foreground import downscale
+from components.data.motion.keyframe_choice import cover_shot, sample_evenly
 from components.data.motion.optical_flow import dense_flow, pixel_grid
 from components.data.subjects.footage import Footage
 from registry.pickles import opens_old_pickles
@@ -29,8 +28,6 @@ FLOW_STRIDE = 8  # pixels between the vectors to which the camera's motion is fi
 MIN_MOTION = 0.15  # pixels; less may be noise
 MOTION_OVER_MEDIAN = 3.0  # what moves has at least so many times the background's error
 MOTION_OF_FASTEST = 0.25  # and this share of the speed of the fastest pixels
-
-T = TypeVar("T")
 
 
 @opens_old_pickles
@@ -92,25 +89,40 @@ def read_keyframes(
         max_interval: the same in a long one.
         count: return only so many of them, by `sample_evenly`.
     """
-    shots = dict(_choose_frames(footage, interval, max_interval))
+    sparse = min(footage.num_frames / MAX_DENSE_KEYFRAMES, max_interval * footage.fps)
+    step = max(round(interval * footage.fps), sparse, 1)
+    numbers = {t for shot in footage.shots for t in cover_shot(shot, step, footage.blank_frames)}
+    numbers.update(prompt.frame for prompt in footage.selection.all_prompts)
     if count is not None:
-        shots = {t: shots[t] for t in sample_evenly(sorted(shots), count)}
-    keyframes = []
+        numbers = set(sample_evenly(sorted(numbers), count))
+    return read_chosen(footage, numbers, with_motion=numbers)
+
+
+def read_chosen(
+    footage: Footage, numbers: Collection[int], with_motion: Collection[int]
+) -> list[Keyframe]:
+    """Return the frames with these numbers in one pass, and what moves in some of them."""
+    is_video = not footage.camera.takes_photographs
+    pending = deque(_list_compared(footage, t) for t in sorted(with_motion) if is_video)
+    compared = {t for _, frames in pending for t in frames}
+    keyframes: dict[int, Keyframe] = {}
+    small: dict[int, Array] = {}
     for t, frame in enumerate(track_progress(footage, footage.num_frames, "reading keyframes")):
-        if t in shots:
+        if t in numbers:
             encoded = cv2.imencode(".jpg", shrink(frame), (cv2.IMWRITE_JPEG_QUALITY, 95))[1]
-            keyframes.append(Keyframe(t, shots[t], frame.shape[1::-1], encoded))
-    if not footage.camera.takes_photographs:
-        _add_motion(keyframes, footage)
-        for keyframe in keyframes if footage.camera.moves else ():  # or they may be a plain wall
-            keyframe.picture = footage.picture_box
-    return keyframes
-
-
-def sample_evenly(frames: Sequence[T], count: int) -> list[T]:
-    """Return evenly spaced frames, off the ends, where a subject may enter or leave."""
-    indices = np.unique(((np.arange(count) + 0.5) * len(frames) / count).astype(int))
-    return [frames[index] for index in indices]
+            keyframes[t] = Keyframe(t, footage.get_shot(t), frame.shape[1::-1], encoded)
+            if is_video and footage.camera.moves:  # or else its bars may be a plain wall
+                keyframes[t].picture = footage.picture_box
+        if t in compared:
+            small[t] = downscale(frame)
+        while pending and max(pending[0][0], *pending[0][1]) <= t:
+            number, frames = pending.popleft()
+            own, *neighbours = (small[each] for each in frames)
+            if neighbours:
+                keyframes[number].moving = _find_moving_within(footage.picture, own, neighbours)
+            needed = {each for _, frames in pending for each in frames if each <= t}
+            small = {each: small[each] for each in needed}
+    return list(keyframes.values())
 
 
 def shrink(frame: Array) -> Array:
@@ -123,50 +135,13 @@ def shrink(frame: Array) -> Array:
     return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_LINEAR)
 
 
-def _choose_frames(
-    footage: Footage, interval: float, max_interval: float
-) -> Iterator[tuple[int, range]]:
-    """Yield the number of each keyframe, and its shot."""
-    sparse = min(footage.num_frames / MAX_DENSE_KEYFRAMES, max_interval * footage.fps)
-    stride = max(round(interval * footage.fps), sparse, 1)
-    for start, stop in pairwise((0, *footage.camera.cuts, footage.num_frames)):
-        shot = range(start, stop)
-        count = math.ceil((len(shot) - 1) / stride) + 1
-        numbers = np.rint(np.linspace(start, stop - 1, count)).astype(int).tolist()
-        for number in [*numbers, *_find_beside_blanks(numbers, footage.blank_frames)]:
-            yield number, shot
-        for prompt in footage.selection.all_prompts:
-            if prompt.frame in shot:
-                yield prompt.frame, shot
-
-
-def _find_beside_blanks(numbers: Sequence[int], blank: set[int]) -> Iterator[int]:
-    """Yield the nearest frames with a picture on either side of the blank ones of some keyframes.
-
-    A blank keyframe gets no mask, and masks are carried only between two keyframes that have one.
-    """
-    for before, after in pairwise(numbers):
-        if before in blank or after in blank:
-            visible = [t for t in range(before, after + 1) if t not in blank]
-            yield from visible[:1] + visible[-1:]
-
-
-def _add_motion(keyframes: Sequence[Keyframe], footage: Footage) -> None:
+def _list_compared(footage: Footage, number: int) -> tuple[int, list[int]]:
+    """Return a frame's number, and the frame that it repeats or is, before its neighbours."""
     numbers = footage.distinct_frames  # the indices below count these
     gap = max(round(MOTION_SECONDS * footage.fps * len(numbers) / max(footage.num_frames, 1)), 1)
-    pending = deque((bisect_right(numbers, each.number) - 1, each) for each in keyframes)
-    recent: dict[int, Array] = {}
-    frames = track_progress(footage.small, footage.num_frames, "measuring motion")
-    for t, frame in enumerate(frames):
-        latest = bisect_right(numbers, t) - 1
-        recent.setdefault(latest, frame)
-        recent.pop(latest - 2 * gap - 1, None)
-        while pending and min(pending[0][0] + gap, len(numbers) - 1) <= latest:
-            index, keyframe = pending.popleft()
-            others = (other for other in (index - gap, index + gap) if other in recent)
-            neighbours = [recent[other] for other in others if numbers[other] in keyframe.shot]
-            if neighbours:
-                keyframe.moving = _find_moving_within(footage.picture, recent[index], neighbours)
+    index = bisect_right(numbers, number) - 1
+    others = (numbers[other] for other in (index - gap, index + gap) if 0 <= other < len(numbers))
+    return number, [numbers[index], *(t for t in others if t in footage.get_shot(number))]
 
 
 def _find_moving_within(

@@ -10,10 +10,11 @@ from functools import cache, partial
 from itertools import groupby
 from typing import Any
 
+from components.data.motion.keyframe_choice import sample_evenly
 from components.data.motion.windows import mask_box
 from components.data.subjects.following import follow_subject, segment_box
 from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import Keyframe, sample_evenly
+from components.data.subjects.keyframes import Keyframe
 from components.data.subjects.reidentification import Appearance, View
 from components.data.subjects.survey import NUM_FRAMES, Survey, is_same_subject
 from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
@@ -89,6 +90,15 @@ class ShotSearch:
                 self._search_gaps(subject, keyframes, partial(self._find_any, label))
             if selection.learned_choice and not selection:
                 self._note_rivals(keyframes, label)
+
+    def choose_start(self, keyframes: Sequence[Keyframe]) -> Candidate | None:
+        """Return the one subject that the selection means in a shot, without following it."""
+        candidates = self._survey.find_candidates(keyframes)
+        self.candidates += candidates
+        for subject, candidate in self._choose(keyframes, candidates).items():
+            self.taken[subject].append(candidate)
+            return candidate
+        return None
 
     def check_selection(self) -> None:
         """Raise ValueError if no shot has a subject of a chosen number or class."""

@@ -9,8 +9,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from components.data.motion.keyframe_choice import sample_evenly
 from components.data.motion.windows import box_centers, mask_box, move_window, share_inside
-from components.data.subjects.keyframes import Keyframe, sample_evenly
+from components.data.subjects.keyframes import Keyframe
 from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
 
 NUM_FRAMES = 3  # of a shot, on which the detector runs

@@ -9,10 +9,10 @@ import cv2
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
+from components.data.motion.keyframe_choice import sample_evenly
 from components.data.motion.windows import box_centers, mask_box
 from components.data.subjects.find import describe_absence
 from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import sample_evenly
 from registry.findings import Finding
 from registry.subjects import Mask, SubjectTrack
 from registry.type_aliases import Array

@@ -26,6 +26,7 @@ OTHER_LIBRARIES = ("torchvision", "transformers")
 HUB_LICENSES = {
     **{f"facebook/dinov2-{size}": "apache-2.0" for size in ("small", "base", "large", "giant")},
     "timm/resnet18.a1_in1k": "apache-2.0",
+    "timm/mobilenetv4_conv_small.e2400_r224_in1k": "apache-2.0",
 }
 # pattern -> replacement, from the names of transformers' Dinov2Model to those of timm
 DINOV2_NAMES = {
@@ -276,13 +277,26 @@ def _create_model(name: str, layers: Sequence[int] | None, options: dict[str, An
                 name, features_only=True, feature_cls="getter", **options
             )
             return model
-        model = timm.create_model(name, pretrained_strict=False, **options)
+        model = _create_whole_model(name, options)
     except TypeError as error:
         raise ConfigError(
             f"timm's '{name}' does not accept these arguments: {error}. Set image_size for "
             "transformers only."
         ) from error
     return _Intermediates(model, layers)
+
+
+def _create_whole_model(name: str, options: dict[str, Any]) -> nn.Module:
+    """Return timm's network; its weights may lack the classifier, if its family allows that."""
+    import timm
+
+    try:
+        model: nn.Module = timm.create_model(name, pretrained_strict=False, **options)
+    except TypeError as error:
+        if "pretrained_strict" not in str(error):  # MobileNets and EfficientNets set it themselves
+            raise
+        model = timm.create_model(name, **options)
+    return model
 
 
 class _SkipRandomInit(TorchFunctionMode):

@@ -11,7 +11,7 @@ from scipy.sparse.csgraph import connected_components
 
 import zoo
 from components.data import keyframe_tracks
-from components.data.keyframe_tracks import select_keyframes
+from components.data.motion.keyframe_choice import select_spans
 from components.data.store.reader import FrameStore
 from registry import build, load_config, train
 from registry.data.loader import RunCache
@@ -58,11 +58,11 @@ def transitions(monkeypatch):
 
 
 def test_short_clips_are_followed_whole_and_long_ones_in_spans():
-    assert select_keyframes([2, 1], 8) == [(0, 0), (0, 1), (1, 0)]
-    assert select_keyframes([12], 6) == [(0, t) for t in range(0, 12, 2)]
-    times = [t for _, t in select_keyframes([6400], 16)]
+    assert select_spans([2, 1], 8) == [(0, 0), (0, 1), (1, 0)]
+    assert select_spans([12], 6) == [(0, t) for t in range(0, 12, 2)]
+    times = [t for _, t in select_spans([6400], 16)]
     assert times == [*range(0, 32, 4), *range(6368, 6400, 4)]
-    assert len(select_keyframes([1] * 100, 3)) == 3
+    assert len(select_spans([1] * 100, 3)) == 3
 
 
 @pytest.mark.slow

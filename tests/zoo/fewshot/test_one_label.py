@@ -11,6 +11,7 @@ from torch.nn import functional as F
 
 import zoo
 from components.data.formats.detect_format import read_labels
+from components.data.motion.keyframe_choice import select_around
 from components.data.motion.keypoint_propagation import (
     GRID_SIZE,
     Transition,
@@ -28,7 +29,7 @@ from zoo.cli import main
 from zoo.fewshot import settings
 from zoo.fewshot.labels.label_table import from_normalized, open_labelled, write_labels
 from zoo.fewshot.labels.next_frame import least_confident
-from zoo.fewshot.labels.propagation import choose_rotation, open_propagated, select_keyframes
+from zoo.fewshot.labels.propagation import choose_rotation, open_propagated
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.training.warm_start import learned_frames
 from zoo.models.runs import describe_fit, training_seconds
@@ -94,8 +95,8 @@ def test_a_transition_adds_up_the_motion_of_skipped_frames():
 
 
 def test_keyframes_span_a_short_clip_and_stay_near_the_labels_of_a_long_one():
-    assert select_keyframes(np.array([5, 8]), [(1, 3)], 4) == [(1, 1), (1, 3), (1, 5), (1, 7)]
-    frames = select_keyframes(np.array([9000]), [(0, 50), (0, 7001)], 4)
+    assert select_around(np.array([5, 8]), [(1, 3)], 4) == [(1, 1), (1, 3), (1, 5), (1, 7)]
+    frames = select_around(np.array([9000]), [(0, 50), (0, 7001)], 4)
     assert [t for _, t in frames] == [46, 50, 54, 6997, 7001, 7005]
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from itertools import pairwise
 from pathlib import Path
 
@@ -13,10 +12,10 @@ from torch.nn import functional as F
 
 from components.data.formats.labels import Labels
 from components.data.media.resize import fit_image
+from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, select_around
 from components.data.motion.keypoint_propagation import (
     FLOW_SIZE,
     GRID_SIZE,
-    MAX_KEYFRAME_STEP,
     Transition,
     estimate_transition,
     propagate_keypoints,
@@ -84,19 +83,6 @@ def open_propagated(
     return file, FrameStore(store.root, annotations=str(file))
 
 
-def select_keyframes(lengths: Array, labelled: list[FrameId], count: int) -> list[FrameId]:
-    """Return the labelled frames and up to ``count`` others around them, in the order of time."""
-    clips = {clip for clip, _ in labelled}
-    step = min(math.ceil(sum(lengths[clip] for clip in clips) / count), MAX_KEYFRAME_STEP)
-    candidates = []
-    for clip in clips:
-        times = [t for other, t in labelled if other == clip]
-        distances = np.abs(np.arange(lengths[clip])[:, None] - times).min(axis=1)
-        candidates += [(distances[t], clip, int(t)) for t in np.flatnonzero(distances % step == 0)]
-    nearest = sorted(candidates)[: len(labelled) + count]
-    return sorted((clip, t) for _, clip, t in nearest)
-
-
 def covers_set(propagated: FrameStore) -> bool:
     """Return whether most frames of a set have a labelled one close by."""
     gaps = np.diff(propagated.labelled, append=propagated.lengths.sum())
@@ -128,7 +114,7 @@ def _propagate(
     store: FrameStore, given: dict[FrameId, Array], recipe: Recipe, has_backbone: bool
 ) -> dict[FrameId, Array]:
     starts = [frame for frame in given if is_in_sequence(store, frame)]
-    frames = select_keyframes(store.lengths, starts, round(recipe.cfg["propagation_frames"]))
+    frames = select_around(store.lengths, starts, round(recipe.cfg["propagation_frames"]))
     frames = sorted({*frames, *given})
     missing = np.full((len(store.keypoint_names), 2), np.nan, np.float32)
     labels = torch.from_numpy(np.stack([given.get(frame, missing) for frame in frames]))

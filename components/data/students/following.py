@@ -1,0 +1,263 @@
+"""Follow a subject with its student alone: each window comes from the mask of the frame before."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice, product
+from typing import Any, NamedTuple
+
+import cv2
+import numpy as np
+import torch
+
+from components.data.media.grayscale import expand_gray
+from components.data.media.resize import Crop, fit_affine, fit_image, to_pixels
+from components.data.motion.windows import (
+    MIN_SIDE,
+    box_centers,
+    inside_frame,
+    mask_box,
+    window_around,
+)
+from components.data.students.stretches import MIN_PRESENCE, SURE_PRESENCE
+from components.layers.acceleration import Accelerator, can_accelerate
+from registry.subjects import Box
+from registry.type_aliases import Array
+
+MIN_AREA = 0.004  # of the window; a smaller mask is no subject
+MIN_PART_AREA = 0.05  # of the mask's main part
+MAX_PART_GAP = 0.1  # in sides of the window; what is farther from the main part is something else
+SIDE_INERTIA = 0.7  # so that the window follows a zoom, but not a stride
+MAX_MISFIT = 0.2  # in sides of the window; a subject that is so far off gets a second look
+
+SEARCH_SCALE_STEP = 2.2  # between the sides of the windows of a search
+SEARCH_STRIDE = 0.7  # in sides of a window
+FINEST_SEARCH = 1.5  # in sides of the smallest window in training
+MIN_SEARCH_SHARE = 0.12  # of the frame's longer side; this bounds the windows of a search
+NUM_SEARCH_CANDIDATES = 4
+SEARCH_BATCH_SIZE = 16
+MAX_SEARCH_INTERVAL = 16  # frames; the first searches come sooner
+
+
+class Sighting(NamedTuple):
+    """What a student sees in one window.
+
+    Attributes:
+        window: (left, top, side, side) in pixels of the frame.
+        mask: (S, S) bool, of that window.
+        box: around the mask, in pixels of the frame.
+        points: (K, 3) float32, x and y in these pixels, and the score.
+        presence: the probability that this is its subject.
+    """
+
+    window: Crop
+    mask: Array
+    box: Box
+    points: Array
+    presence: float
+
+
+class Observer:
+    """Shows windows of frames to a student.
+
+    Args:
+        student: a ``pipelines/student`` in evaluation mode; it runs on the device that it is on.
+        size: side S of its images.
+    """
+
+    def __init__(self, student: Any, size: int) -> None:
+        self.size = size
+        self.window_scale = float(student.window_scale)
+        self._smallest_window = float(student.smallest_window)
+        self._student = student
+        self._compute_maps = student.compute_maps
+        if can_accelerate(student):
+            self._compute_maps = Accelerator()(student.compute_maps, (3, size, size))
+
+    def look(self, frame: Array, window: Crop) -> Sighting | None:
+        """Return what a window of a frame (H, W, 3) or (H, W) shows; None if its mask is empty."""
+        return self._look_at_all(frame, [window])[0]
+
+    def look_at_crop(self, crop: Array, window: Crop) -> Sighting | None:
+        """Do the same for a window that has been cut out already."""
+        return self._read([fit_image(crop, self.size)[0]], [window], None)[0]
+
+    def look_closely(self, frame: Array, window: Crop) -> Sighting | None:
+        """Look at a window, and once more around the subject if that is not in its middle."""
+        first = self.look(frame, window)
+        if first is None:
+            return None
+        fitting = self.fit_window(first.box)
+        misfit = np.abs(np.subtract(_corners(fitting), _corners(window))).max() / window[2]
+        if misfit <= MAX_MISFIT:
+            return first
+        second = self.look(frame, fitting)
+        return first if second is None else second
+
+    def search(self, frame: Array) -> Sighting | None:
+        """Return the likeliest sighting in a whole frame, however unsure it is."""
+        windows = iter(self._list_search_windows(frame.shape[1::-1]))
+        hints: list[Sighting] = []
+        while batch := list(islice(windows, SEARCH_BATCH_SIZE)):
+            hints += filter(None, self._look_at_all(frame, batch))
+        hints.sort(key=lambda hint: -hint.presence)
+        places = (self.fit_window(hint.box) for hint in hints[:NUM_SEARCH_CANDIDATES])
+        sightings = filter(None, (self.look_closely(frame, place) for place in places))
+        return max(sightings, key=lambda each: each.presence, default=None)
+
+    def fit_window(self, box: Box, earlier_side: float | None = None) -> Crop:
+        """Return the window around a subject's box; its side moves slowly from an earlier one."""
+        side = max(self.window_scale * max(box[2:]), MIN_SIDE)
+        if earlier_side is not None:
+            side = SIDE_INERTIA * earlier_side + (1 - SIDE_INERTIA) * side
+        return window_around(box_centers(box).tolist(), (side, side))
+
+    def _list_search_windows(self, size: Sequence[int]) -> list[Crop]:
+        finest = max(FINEST_SEARCH * self._smallest_window, MIN_SEARCH_SHARE)
+        # A subject may be farther away than it ever was in training.
+        finest = min(finest, 1 / SEARCH_SCALE_STEP)
+        count = math.ceil(math.log(1 / finest, SEARCH_SCALE_STEP)) + 1
+        windows = []
+        for side in max(size) * np.geomspace(1, finest, count):
+            axes = (_spread_centers(length, side) for length in size)
+            windows += [window_around(center, (side, side)) for center in product(*axes)]
+        return windows
+
+    def _look_at_all(self, frame: Array, windows: Sequence[Crop]) -> list[Sighting | None]:
+        size = frame.shape[1::-1]
+        windows = [_keep_in_touch(window, size) for window in windows]
+        crops = [
+            fit_image(frame, self.size, crop=window, border=cv2.BORDER_REPLICATE, bilinear=True)[0]
+            for window in windows
+        ]
+        return self._read(crops, windows, size)
+
+    @torch.no_grad()
+    def _read(
+        self, crops: Sequence[Array], windows: Sequence[Crop], frame_size: Sequence[int] | None
+    ) -> list[Sighting | None]:
+        parameter = next(self._student.parameters())
+        pixels = torch.from_numpy(np.stack([expand_gray(crop) for crop in crops]))
+        images = pixels.to(parameter.device).permute(0, 3, 1, 2).to(parameter.dtype) / 255
+        outputs = self._student.read_maps(*self._compute_maps(images), images.shape[-2:])
+        landmarks = outputs.landmarks
+        points = torch.cat((landmarks.xy, landmarks.score[..., None]), dim=-1).float().cpu().numpy()
+        masks = (outputs.extra["mask_logits"][:, 0] > 0).cpu().numpy()
+        presences = landmarks.extra["presence"].tolist()
+        rows = zip(windows, masks, points, presences)
+        return [_to_sighting(*row, frame_size) for row in rows]
+
+
+class Follower:
+    """Follows the subject through consecutive frames, and searches for it when it is lost.
+
+    Args:
+        observer: has the student.
+        window, num_lost: the state of an earlier follower.
+
+    Attributes:
+        window: where it looks next; None until it has seen the subject.
+        num_lost: the frames since the last sighting.
+    """
+
+    def __init__(self, observer: Observer, window: Crop | None = None, num_lost: int = 0) -> None:
+        self._observer = observer
+        self.window = window
+        self.num_lost = num_lost
+
+    def step(self, frame: Array) -> Sighting | None:
+        """Return the subject in the next frame; None if it is absent."""
+        found = self.window and self._observer.look_closely(frame, self.window)
+        min_presence = SURE_PRESENCE if self.num_lost > MAX_SEARCH_INTERVAL else MIN_PRESENCE
+        if found is None or found.presence < min_presence:
+            found = self._observer.search(frame) if self._is_search_due() else None
+            found = found if found and found.presence >= SURE_PRESENCE else None
+        if found is None:
+            self.num_lost += 1
+            return None
+        self.window = self._observer.fit_window(found.box, found.window[2])
+        self.num_lost = 0
+        return found
+
+    def follow(self, frames: Iterable[Array]) -> Iterator[Sighting | None]:
+        """Yield the subject in each frame; from where a search finds it, also in those before."""
+        skipped: list[Array] = []  # the frames without a sighting since the last search
+        for frame in frames:
+            has_searched = self._is_search_due()
+            if (found := self.step(frame)) is not None:
+                yield from self._follow_back(skipped, found)
+                yield found
+                skipped = []
+            elif has_searched:
+                yield from [None] * (len(skipped) + 1)
+                skipped = []
+            else:
+                skipped.append(frame)
+        yield from [None] * len(skipped)
+
+    def _is_search_due(self) -> bool:
+        is_power_of_two = self.num_lost.bit_count() <= 1
+        return is_power_of_two or self.num_lost % MAX_SEARCH_INTERVAL == 0
+
+    def _follow_back(self, frames: Sequence[Array], last: Sighting) -> list[Sighting | None]:
+        sightings: list[Sighting | None] = [None] * len(frames)
+        for t in reversed(range(len(frames))):
+            window = self._observer.fit_window(last.box, last.window[2])
+            found = self._observer.look_closely(frames[t], window)
+            if found is None or found.presence < MIN_PRESENCE:
+                break
+            sightings[t] = last = found
+        return sightings
+
+
+def _to_sighting(
+    window: Crop, mask: Array, points: Array, presence: float, frame_size: Sequence[int] | None
+) -> Sighting | None:
+    if frame_size is not None:
+        mask = mask & inside_frame(window, frame_size, mask.shape)
+    mask = _keep_main_part(mask)
+    box = mask_box(mask, window)
+    if box is None or mask.mean() < MIN_AREA:
+        return None
+    points[:, :2] = to_pixels(points[:, :2], fit_affine((0, 0), crop=window))
+    return Sighting(window, mask, box, points, presence)
+
+
+def _keep_main_part(mask: Array) -> Array:
+    """Return a mask (S, S) without specks, and without a neighbour that it has caught."""
+    count, parts, statistics, centers = cv2.connectedComponentsWithStats(mask.astype(np.uint8))
+    if count <= 2:
+        return mask
+    areas = statistics[1:, cv2.CC_STAT_AREA]
+    offsets = np.linalg.norm(centers[1:] / len(mask) - 0.5, axis=1)
+    main = np.argmax(areas * (1 - offsets))
+    starts = statistics[1:, :2]
+    ends = starts + statistics[1:, 2:4]
+    gaps = np.maximum(starts - ends[main], starts[main] - ends).max(axis=1) / len(mask)
+    is_kept = (gaps <= 0) | ((gaps <= MAX_PART_GAP) & (areas >= MIN_PART_AREA * areas[main]))
+    return np.asarray(np.append(False, is_kept)[parts.astype(int)])
+
+
+def _spread_centers(length: int, side: float) -> list[float]:
+    """Return the centres of overlapping windows that cover one axis of a frame."""
+    if side >= length:
+        return [length / 2]
+    count = math.ceil((length - side) / (SEARCH_STRIDE * side)) + 1
+    return list(np.linspace(side / 2, length - side / 2, count).tolist())
+
+
+def _keep_in_touch(window: Crop, size: Sequence[int]) -> Crop:
+    """Return a window that overlaps its frame, which may be smaller than the one before."""
+    left, top, width, height = window
+    return (
+        min(max(left, 1 - width), size[0] - 1),
+        min(max(top, 1 - height), size[1] - 1),
+        width,
+        height,
+    )
+
+
+def _corners(window: Crop) -> tuple[int, int, int, int]:
+    left, top, width, height = window
+    return left, top, left + width, top + height

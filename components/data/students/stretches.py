@@ -1,0 +1,27 @@
+"""The stretches of a recording in which a student is unsure of its subject."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy.ndimage import binary_closing
+
+from registry.type_aliases import Array
+
+MIN_PRESENCE = 0.3  # below it, the subject counts as absent
+SURE_PRESENCE = 0.7  # below it, a sighting is unsure; a search takes none such
+MIN_STRETCH_SECONDS = 0.2  # a shorter doubt is no stretch, and a shorter pause does not end one
+
+
+def find_unsure(presence: Array, fps: float) -> list[range]:
+    """Return the stretches with a low presence (T,), which is 0 or NaN without a sighting."""
+    length = max(round(MIN_STRETCH_SECONDS * fps), 1)
+    is_seen = presence > 0
+    is_unsure = np.pad(is_seen & (presence < SURE_PRESENCE), length)
+    is_unsure = binary_closing(is_unsure, np.ones(length))[length:-length] & is_seen
+    return [run for run in list_runs(is_unsure) if len(run) >= length]
+
+
+def list_runs(flags: Array) -> list[range]:
+    """Return the runs of true values (T,)."""
+    edges = np.flatnonzero(np.diff(flags, prepend=False, append=False)).tolist()
+    return [range(start, stop) for start, stop in zip(edges[::2], edges[1::2])]

@@ -1,0 +1,171 @@
+"""Views of a subject and of its surroundings, from which a student learns to find it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from components.data.motion.keyframe_choice import FrameId
+from components.data.store.reader import FrameStore
+from components.data.students.stored_examples import read_examples, to_example
+from components.data.students.views import Views
+from registry.data.map_style import MapStyleDataset
+from registry.errors import ConfigError
+from registry.framing import unwrap_dataset
+from registry.optional_methods import call_optional
+from registry.protocols import ImageDataset
+from registry.roles import DATASETS
+from registry.type_aliases import Array
+
+if TYPE_CHECKING:
+    from registry.data.loader import RunCache
+
+NEEDS_MASKS = (
+    "a student learns from the masks of a prepared set, and these data have none. Make one with "
+    "`keypoint-zoo prepare video`, and give its folder."
+)
+
+
+@DATASETS.register_module("datasets/subject_views")
+class SubjectViews(MapStyleDataset):
+    """The points of another dataset and the masks of its prepared set, in the original frames.
+
+    An item is the window around the subject. Training draws other views of it: moved, tinted,
+    partly hidden and before other backgrounds. A quarter of them show another place of the frame,
+    or the subject's outline with another surface, and there the subject counts as absent.
+    The stored crops stand in for a recording that is gone.
+
+    Args:
+        frame_dataset: ``datasets/point_tracks``, or ``datasets/frames`` with labels, of a set from
+            ``keypoint-zoo prepare video``.
+        image_size: side of the views.
+        rotation: the most degrees by which a view is turned; 180 for a camera that looks down.
+        max_frames: the most items of ``frame_dataset`` that are used, evenly spaced.
+        mask_frames: so many frames from all over the set are added, which teach only the mask.
+
+    Attributes:
+        pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
+        crop_scale: side of the window around the subject in its lengths, as in the set.
+
+    Raises:
+        ValueError: the data are no prepared set with masks, or have no keypoints.
+
+    Source: none
+    """
+
+    pseudo_labelled = True
+    random_target = False
+
+    def __init__(
+        self,
+        *,
+        frame_dataset: ImageDataset,
+        image_size: int,
+        rotation: float = 15.0,
+        max_frames: int = 480,
+        mask_frames: int = 120,
+    ) -> None:
+        from registry.data.loader import evenly_spaced  # lazy: this imports torch
+
+        self.frame_dataset: Any = frame_dataset
+        frames = unwrap_dataset(frame_dataset)
+        store = frames.frame_source() if hasattr(frames, "frame_source") else None
+        if not isinstance(store, FrameStore) or store.crop_scale is None:
+            raise ValueError(NEEDS_MASKS)
+        if not self.frame_dataset.keypoint_names:
+            raise ValueError("frame_dataset has no keypoints. Give it annotations.")
+        self.keypoint_names = self.frame_dataset.keypoint_names
+        self.edges, self.flip_pairs = self.frame_dataset.edges, self.frame_dataset.flip_pairs
+        self.skipped_clips = getattr(frame_dataset, "skipped_clips", [])
+        self.image_size, self.crop_scale = image_size, store.crop_scale
+        self._store, self._rotation = store, rotation
+        indices = evenly_spaced(len(frame_dataset), max_frames)
+        self._items: dict[FrameId, int | None] = {self.frame_dataset._locate(i): i for i in indices}
+        for frame in evenly_spaced(int(store.lengths.sum()), mask_frames):
+            self._items.setdefault(frames._locate_frame(frame), None)
+        self._places = _select_sure(store, list(self._items))
+        if not self._places:
+            raise ValueError(NEEDS_MASKS)
+        self._views: Views | None = None
+
+    def __len__(self) -> int:
+        return len(self._places)
+
+    @property
+    def skeleton(self) -> list[tuple[int, int]]:
+        """The limbs that ``frame_dataset`` has found, or else its ``edges``."""
+        return list(getattr(self.frame_dataset, "skeleton", None) or self.edges)
+
+    @property
+    def examples(self) -> list[Any]:
+        """The frames that `prepare` has read."""
+        return [] if self._views is None else list(self._views.examples)
+
+    @property
+    def _teacher_network(self) -> Any:
+        """The encoder that finds the points, if there is one; the run chooses its precision."""
+        return getattr(self.frame_dataset, "_encoder", None)
+
+    def keypoints(self, index: int) -> None:
+        """Return None, since the points are no annotations."""
+
+    def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return the window around the subject.
+
+        Shapes: target, source (H, W, 3) uint8 RGB; keypoints (K, 2) float32; visible (K,) float32,
+            their weights; finder_mask (H, W) float32; presence, 1; name "<clip>/<frame>".
+        """
+        views, position = self._get_views(index)
+        return views.plain(position) | self._describe(index)
+
+    def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return a random view for training, as `sample` does; its presence is 1, 0 or unknown."""
+        views, position = self._get_views(index)
+        return views.draw(position, rng) | self._describe(index)
+
+    def prepare(self, cache: RunCache) -> None:
+        """Let ``frame_dataset`` find its points, and read the original frames.
+
+        Raises:
+            ConfigError: none of the masks lies in its frame.
+        """
+        call_optional(self.frame_dataset, "prepare", "cache", cache)
+        points = {place: self._read_points(place) for place in self._places}
+        examples = read_examples(self._store, points)
+        if not examples:
+            raise ConfigError(f"data.train: {NEEDS_MASKS}")
+        self._places = [place for place in self._places if place in examples]
+        self._views = self._make_views([examples[place] for place in self._places])
+
+    def _get_views(self, index: int) -> tuple[Views, int]:
+        if self._views is not None:
+            return self._views, index
+        place = self._places[index]  # the trial step precedes `prepare`, and gets the stored crop
+        return self._make_views([to_example(self._store, place, self._read_points(place), None)]), 0
+
+    def _make_views(self, examples: list[Any]) -> Views:
+        return Views(examples, self.image_size, self.crop_scale, self._rotation)
+
+    def _read_points(self, place: FrameId) -> Array:
+        if (index := self._items[place]) is None:
+            return np.full((len(self.keypoint_names), 3), np.nan, np.float32)
+        item = self.frame_dataset.sample(index, np.random.default_rng(0))
+        return np.column_stack((item["keypoints"], item["visible"]))
+
+    def _describe(self, index: int) -> dict[str, Any]:
+        clip, t = self._places[index]
+        name = f"{self._store.name(clip)}/{self._store.frame_name(clip, t)}"
+        return {"name": name, "size": self._store.size(clip, t)}
+
+
+def _select_sure(store: FrameStore, places: list[FrameId]) -> list[FrameId]:
+    """Return the places that have a mask of which their finder was sure, in the order of time."""
+    unsure = {clip: store.finding(clip).get("unsure", ()) for clip, _ in places}
+
+    def is_sure(clip: int, t: int) -> bool:
+        mask = store.subject_mask(clip, t)
+        has_mask = mask is not None and mask.max() >= 0.5
+        return has_mask and not any(start <= t < stop for start, stop in unsure[clip])
+
+    return sorted(place for place in places if is_sure(*place))

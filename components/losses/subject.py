@@ -1,0 +1,61 @@
+"""Teach a student the mask of its subject, and whether that is there."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.ops.grid import at_least_float32
+from registry.contract import Batch, Outputs, need
+from registry.roles import LOSSES
+
+PRODUCER, PROVIDER = "pipelines/student", "datasets/subject_views (data.train)"
+
+
+@LOSSES.register_module("losses/subject")
+class Subject(nn.Module):
+    """weight * (cross-entropy of the mask + presence * cross-entropy of the presence).
+
+    A negative target is unknown, and costs nothing.
+
+    Args:
+        weight: loss weight.
+        presence: weight of the second term.
+
+    Shapes:
+        outputs.extra.mask_logits, batch.finder_mask (B, 1, H, W); outputs.extra.presence_logits,
+        batch.extra.presence (B,) -> scalar
+    Source: none
+    """
+
+    reads = ("extra.mask_logits", "extra.presence_logits", "batch.finder_mask")
+
+    def __init__(self, *, weight: float = 1.0, presence: float = 0.1) -> None:
+        super().__init__()
+        self.weight, self.presence = weight, presence
+
+    def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
+        mask = _cross_entropy(
+            need(outputs, "extra.mask_logits", PRODUCER), need(batch, "finder_mask", PROVIDER)
+        )
+        presence = _cross_entropy(
+            need(outputs, "extra.presence_logits", PRODUCER),
+            need(batch, "extra.presence", PROVIDER),
+        )
+        return self.weight * (mask + self.presence * presence)
+
+    def example(self, example: Any) -> tuple[Outputs, Batch]:
+        """Return inputs for ``registry.check``."""
+        logits = {"mask_logits": example.uniform(1, 8, 8), "presence_logits": example.uniform()}
+        mask, presence = (torch.ones_like(each.detach()) for each in logits.values())
+        return Outputs(extra=logits), Batch(finder_mask=mask, extra={"presence": presence})
+
+
+def _cross_entropy(logits: Tensor, target: Tensor) -> Tensor:
+    logits = at_least_float32(logits)
+    target = target.detach().to(logits)
+    errors = F.binary_cross_entropy_with_logits(logits, target.clamp(min=0), reduction="none")
+    return (errors * (target >= 0)).mean()

@@ -1,0 +1,153 @@
+"""One small network that finds, masks and poses the subject that its teachers have shown it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.base_pipeline import BasePipeline
+from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.rendering.select_limbs import select_limbs
+from components.wiring.connections import connect_detector
+from registry.composition.wiring import Wiring
+from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
+from registry.data.loader import RunCache
+from registry.protocols import Bottleneck, Encoder
+from registry.roles import PIPELINES
+
+MASK_UPSAMPLING = 4  # pixels of the mask along the side of one feature
+MIN_POOLED_WEIGHT = 1e-3  # of each feature, so that an empty mask pools the whole window
+SMALL_PERCENTILE = 5
+DEFAULT_SMALLEST = 0.25
+SCORE_MOMENTUM = 0.05
+
+
+def _mean_score(landmarks: Landmarks) -> Tensor:
+    """Return the mean score (B,) of each image's landmarks."""
+    score: Tensor = need(landmarks, "score", "bottlenecks/peak")
+    return score.mean(dim=1)
+
+
+def _connect_parts(wiring: Wiring) -> None:
+    encoding, landmarks = connect_detector(wiring, ["features"])
+    wiring.draft.set(wiring.key("feature_channels"), need(encoding, "features").shape[1])
+    wiring.draft.set(wiring.key("num_landmarks"), landmarks.xy.shape[1])
+
+
+@PIPELINES.register_module("pipelines/student")
+class Student(BasePipeline):
+    """encoder -> bottleneck, and a head on the encoder's features for the mask and the presence.
+
+    It sees a square window of a frame. ``zoo.predict`` and ``zoo.LivePredictor`` take each window
+    from the mask of the frame before, and search the whole frame when the subject is lost. So it
+    needs no other network, but knows only the subject and the views that it was taught.
+
+    The ``extra`` of its landmarks has ``mask`` (B, 1, H, W) and ``presence`` (B,), the probability
+    that the window shows its subject.
+
+    Args:
+        encoder: maps an image to maps of landmarks, and to features.
+        bottleneck: maps these to landmarks with scores.
+        num_landmarks: K.
+        feature_channels: those of the encoder's features.
+
+    Attributes:
+        window_scale: side of its window, in lengths of the subject.
+        smallest_window: that of a small subject in training, as a share of the frame's longer
+            side. A search goes down to it.
+        usual_score: the running mean of its landmarks' scores in training. A lower one lowers the
+            presence.
+
+    Source: none
+    """
+
+    main_group = "student"
+    critic_parts = ()
+    connect_parts = staticmethod(_connect_parts)
+
+    adjacency: Tensor
+    window_scale: Tensor
+    smallest_window: Tensor
+    usual_score: Tensor
+
+    def __init__(
+        self, *, encoder: Encoder, bottleneck: Bottleneck, num_landmarks: int, feature_channels: int
+    ) -> None:
+        super().__init__()
+        self.encoder, self.bottleneck = encoder, bottleneck
+        self.subject_head = nn.Conv2d(feature_channels, MASK_UPSAMPLING**2 + 1, 3, padding=1)
+        self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
+        self.register_buffer("window_scale", torch.tensor(DEFAULT_CROP_SCALE))
+        self.register_buffer("smallest_window", torch.tensor(DEFAULT_SMALLEST))
+        self.register_buffer("usual_score", torch.tensor(1.0))
+        self.infers = frozenset(nested("landmarks", bottleneck))
+        self.fills = self.infers | {"extra.mask_logits", "extra.presence_logits"}
+
+    def forward(self, batch: Batch) -> Outputs:
+        """Find the landmarks of the driving image, and the logits of its mask and its presence."""
+        images = need(batch, "driving")
+        outputs = self.read_maps(*self.compute_maps(images), images.shape[-2:])
+        if self.training and batch.visible is not None:
+            self._update_usual_score(need(outputs, "landmarks"), batch.visible)
+        return outputs
+
+    @torch.no_grad()
+    def _update_usual_score(self, landmarks: Landmarks, visible: Tensor) -> None:
+        weights = (visible > 0).any(dim=1).to(self.usual_score)
+        mean = (weights * _mean_score(landmarks)).sum() / weights.sum().clamp(min=1)
+        self.usual_score.lerp_(mean, SCORE_MOMENTUM * weights.mean())
+
+    def compute_maps(self, images: Tensor) -> tuple[Tensor, Tensor]:
+        """Run all convolutions.
+
+        Shapes:
+            (B, 3, H, W) in [0, 1] -> logits of the landmarks (B, K, h, w), of the head (B, C, i, j)
+        """
+        encoding = as_encoding(self.encoder(images))
+        return need(encoding, "maps"), self.subject_head(need(encoding, "features"))
+
+    def read_maps(self, maps: Tensor, subject_maps: Tensor, size: Sequence[int]) -> Outputs:
+        """Return what the result of `compute_maps` says of images of this (height, width)."""
+        cells, presence_map = subject_maps[:, :-1], subject_maps[:, -1]
+        mask_logits = F.pixel_shuffle(cells, MASK_UPSAMPLING)
+        if mask_logits.shape[-2:] != tuple(size):
+            mask_logits = F.interpolate(mask_logits, tuple(size), mode="bilinear")
+        # The presence judges what is masked, and not its surroundings.
+        weights = cells.detach().sigmoid().mean(dim=1) + MIN_POOLED_WEIGHT
+        presence_logits = (weights * presence_map).sum(dim=(1, 2)) / weights.sum(dim=(1, 2))
+        landmarks: Landmarks = self.bottleneck(maps)
+        # The head has seen no other animal, but the heatmaps of one are vague.
+        familiarity = (_mean_score(landmarks) / self.usual_score).clamp(max=1).square()
+        presence = familiarity * presence_logits.sigmoid()
+        subject = {"mask": mask_logits.sigmoid(), "presence": presence}
+        return Outputs(
+            landmarks=replace(landmarks, extra={**landmarks.extra, **subject}),
+            extra={"mask_logits": mask_logits, "presence_logits": presence_logits},
+        )
+
+    def _landmarks(self, images: Tensor) -> Landmarks:
+        outputs = self.read_maps(*self.compute_maps(images), images.shape[-2:])
+        landmarks: Landmarks = need(outputs, "landmarks")
+        return landmarks
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Take the skeleton, the window and the size of the subject from ``data.train``."""
+        if skeleton := getattr(dataset, "skeleton", None):
+            self.adjacency.zero_()
+            for limb in skeleton:
+                self.adjacency[tuple(limb)] = 1
+        scale = getattr(dataset, "crop_scale", None) or DEFAULT_CROP_SCALE
+        self.window_scale.fill_(scale)
+        if shares := [each.share for each in getattr(dataset, "examples", ()) if each.share]:
+            self.smallest_window.fill_(scale * np.percentile(shares, SMALL_PERCENTILE))
+        return super().prepare(dataset, cache)
+
+    def limbs(self) -> list[tuple[int, int]]:
+        """Return the limbs of the skeleton."""
+        return select_limbs(self.adjacency)

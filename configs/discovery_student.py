@@ -1,0 +1,63 @@
+"""Landmarks, a skeleton and a mask from one fast network, without labels; CPU is enough.
+
+No paper has this design. Points are chosen where the subject bends, and followed through short
+spans of its clips, as in discovery_pose.py. A MobileNet then learns these points and the masks of
+the prepared set. It finds the subject by itself afterwards, and needs no other network.
+Training downloads DINOv2-small (88 MB) and MobileNetV4 (15 MB) once, both Apache-2.0.
+Expects data/video, a set from keypoint-zoo prepare video; name another with --data PATH. Keep its
+recordings in their place, since the student also learns what surrounds the subject.
+DINOv2 sees at most 480 frames. If the camera looks from above, add rotation=180.
+"""
+
+image_size = 128
+num_landmarks = 24
+width = 24  # channels of the finest features
+rotation = 15.0  # degrees by which a view is rotated to either side
+
+model = dict(
+    type="pipelines/student",
+    encoder=dict(
+        type="encoders/pretrained_unet",
+        num_landmarks=num_landmarks,
+        name="mobilenetv4_conv_small",
+        weights="hf:timm/mobilenetv4_conv_small.e2400_r224_in1k@331fb803779522b685cf942e15f914fb6741c1eb",
+        layers=(1, 2, 3, 4),
+        widths=(width, 32, 48, 64),
+        attention_layers=0,
+        frozen_share=0.008,  # the stem and the first stage, whose maps are the largest
+    ),
+    bottleneck=dict(type="bottlenecks/peak"),
+    num_landmarks=num_landmarks,
+    feature_channels=width,
+)
+losses = dict(
+    points=dict(type="losses/annotated", deviation=0.05),
+    subject=dict(type="losses/subject", weight=4.0),
+)
+data = dict(
+    train=dict(
+        type="datasets/subject_views",
+        frame_dataset=dict(
+            type="datasets/point_tracks",
+            frame_dataset=dict(
+                type="datasets/frames", root="data/video", image_size=image_size, pair="same"
+            ),
+            encoder=dict(
+                type="encoders/feature_head",
+                encoder=dict(type="encoders/pretrained"),
+                num_landmarks=num_landmarks,
+            ),
+            num_landmarks=num_landmarks,
+        ),
+        image_size=image_size,
+        rotation=rotation,
+    ),
+)
+train = dict(
+    iterations=700,
+    batch_size=8,
+    lr=4e-3,
+    lr_factors=((0, 0.04), (50, 1.0), (200, 1.0), (700, 0.01)),
+    panels_every=700,
+    checkpoint_every=200,
+)
