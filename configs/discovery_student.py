@@ -6,7 +6,7 @@ the prepared set. It finds the subject by itself afterwards, and needs no other 
 Training downloads DINOv2-small (88 MB) and MobileNetV4 (15 MB) once, both Apache-2.0.
 Expects data/video, a set from keypoint-zoo prepare video; name another with --data PATH. Keep its
 recordings in their place, since the student also learns what surrounds the subject.
-DINOv2 sees at most 480 frames. If the camera looks from above, add rotation=180.
+DINOv2 sees at most 320 frames. If the camera looks from above, add rotation=180.
 """
 
 image_size = 128
@@ -48,16 +48,18 @@ data = dict(
                 num_landmarks=num_landmarks,
             ),
             num_landmarks=num_landmarks,
+            max_frames=320,
         ),
         image_size=image_size,
         rotation=rotation,
     ),
+    crop_at_inference=True,
 )
 train = dict(
-    iterations=700,
+    iterations=500,
     batch_size=8,
     lr=4e-3,
-    lr_factors=((0, 0.04), (50, 1.0), (200, 1.0), (700, 0.01)),
-    panels_every=700,
-    checkpoint_every=200,
+    lr_factors=((0, 0.04), (50, 1.0), (150, 1.0), (500, 0.01)),
+    panels_every=500,
+    checkpoint_every=250,
 )

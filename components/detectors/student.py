@@ -5,18 +5,18 @@ from __future__ import annotations
 import contextlib
 import math
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import groupby
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.keyframe_choice import sample_evenly, select_spans
-from components.data.students.stretches import SURE_PRESENCE, find_unsure
+from components.data.students.stretches import find_unsure
 from components.data.subjects.find import DEFAULT_FINDER, STUDENT_FINDER
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_chosen
@@ -28,7 +28,7 @@ from components.detectors.tracked import ANIMALS, DETR, Tracked, describe_choice
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.runtime.progress import track_progress, write_line
-from registry.subjects import Candidate, Mask, Prompt, Subjects
+from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt, Subjects
 
 if TYPE_CHECKING:
     from components.data.students.following import Observer
@@ -90,7 +90,7 @@ class Student(Tracked):
         input_size: int | None = None,
         min_seconds: float = 20.0,
         config: str = "subject_student",
-        frames_per_round: int = 18,
+        frames_per_round: int = 16,
         max_rounds: int = 7,
     ) -> None:
         super().__init__(
@@ -135,7 +135,7 @@ class Student(Tracked):
         return replace(found, notes=[note, *found.notes])
 
     def _follow_with_student(self, footage: Footage, survey: Survey) -> Subjects:
-        from components.data.students.lessons import Course, Lessons  # these import torch
+        from components.data.students.lessons import Lessons  # these import torch
         from components.data.students.rounds import check_weights, teach_student
 
         selection = footage.selection
@@ -147,7 +147,8 @@ class Student(Tracked):
         keyframes, shots = _read_keyframes(footage, step)
         search = ShotSearch(footage, survey, None, lambda: None)
         candidate, starts = _choose_starts(footage, survey, search, keyframes, shots)
-        lessons = Lessons(keyframes, step, partial(self._get_segmenter, footage), Course())
+        detect = partial(_detect_class, survey, candidate.label)
+        lessons = Lessons(keyframes, step, partial(self._get_segmenter, footage), detect)
 
         def begin() -> None:
             for prompts in starts:
@@ -212,12 +213,16 @@ def _choose_starts(
     raise _CannotFollow("the frames that were sampled show no such subject")
 
 
+def _detect_class(survey: Survey, label: str, keyframe: Keyframe) -> list[Box]:
+    return [] if label == UNKNOWN else survey.find_boxes(keyframe, label)
+
+
 def _check_student(
     observer: Observer, lessons: Lessons, footage: Footage, survey: Survey, candidate: Candidate
 ) -> None:
     """Raise `_CannotFollow` if the student is often unsure, or misses subjects that are wanted."""
-    sightings: Mapping[int, Any] = lessons.assess(observer)
-    num_sure = sum(each.presence >= SURE_PRESENCE for each in sightings.values())
+    sightings = lessons.assess(observer)
+    num_sure = sum(each.is_sure for each in sightings.values())
     if num_sure <= MIN_SURE_SHARE * len({*sightings, *lessons.course.taught}):
         raise _CannotFollow("a student has stayed unsure of the subject")
     missed = [each for each in lessons.keyframes if each.number not in sightings]

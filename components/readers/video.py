@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
@@ -36,6 +37,7 @@ from components.data.subjects.find import (
     FILE_FINDER,
     LABEL_FREE_FINDER,
     MOTION_FINDER,
+    STUDENT_FINDER,
     check_classes,
     find_subjects,
     finder_name,
@@ -52,6 +54,8 @@ from registry.raw import About, RawClip
 from registry.roles import DETECTORS, READERS
 from registry.subjects import Camera, Subjects, SubjectTrack
 from registry.type_aliases import Array
+
+DIGEST_LENGTH = 16
 
 
 class _Search(NamedTuple):
@@ -90,7 +94,7 @@ class Video:
         split: the split that these recordings belong to.
         regions: a file of regions, or its content. Subjects are then looked for in each region by
             itself, and their clips are called ``<recording>/<region>/1`` and so on.
-        finder: finds the subjects. The default is ``detectors/tracked``, and in regions
+        finder: finds the subjects. The default is ``detectors/student``, and in regions
             ``detectors/motion``.
         subject: its number, ``all``, its class such as ``dog``, or its place: ``X,Y`` or
             ``LEFT,TOP,WIDTH,HEIGHT`` in pixels, with ``@FRAME`` for another frame than 0.
@@ -117,6 +121,7 @@ class Video:
     flip_pairs = ()
     keypoint_names: tuple[str, ...] = ()
     own_recordings = True
+    _work_dir: Path | None = None  # in the set; a finder keeps its unfinished work below it
 
     def __init__(
         self,
@@ -133,7 +138,7 @@ class Video:
     ) -> None:
         self._finder = finder
         self._default_finders: dict[str, SubjectFinder] = {}
-        self.default_finder = DEFAULT_FINDER
+        self.default_finder = STUDENT_FINDER
         self.earlier_finders: dict[str, str] = {}
         self.earlier_crops: dict[str, list[tuple[str, Array]]] = {}
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
@@ -319,9 +324,12 @@ class Video:
         if not searches:
             path = clip.source if clip.is_on_disk else None
             footage = Footage(read, fps, self.crop_scale, self._selections.get(clip.source), path)
+            footage.work_dir = self._work_dir and self._work_dir / _digest_search(clip, footage)
             with contextlib.closing(footage):
                 subjects, camera = find_subjects(finder, footage), footage.camera
-                steps = footage.camera_steps if camera.moves else None
+                # These take longer than a student, and a background can do without them.
+                has_steps = camera.moves and subjects.finder != STUDENT_FINDER
+                steps = footage.camera_steps if has_steps else None
             searches = [_Search(subjects, footage.num_frames, None, camera, steps)]
         for search in searches:
             name = f"{clip.name}/{search.region.name}" if search.region else clip.name
@@ -514,6 +522,14 @@ def _recall_search(
     return _Search(Subjects(tracks=tracks, finder=finder), num_frames)
 
 
+def _digest_search(clip: Clip, footage: Footage) -> str:
+    """Return a name that changes with a recording's files, and with what the user has chosen."""
+    files = [path.stat() for path in clip.paths if path.exists()]
+    states = [(each.st_size, each.st_mtime_ns) for each in files]
+    content = ascii([str(clip.source.absolute()), states, footage.selection])
+    return hashlib.sha256(content.encode()).hexdigest()[:DIGEST_LENGTH]
+
+
 def _get_fps(clip: Clip) -> float:
     """Return the playback rate of a recording, which sets the time scale of the tracking."""
     try:
@@ -562,6 +578,8 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
         finding["subject"] = track.subject
     if track and track.candidate:
         finding |= {"class": track.label, "candidate": track.candidate.number}
+    if track and track.unsure:
+        finding["unsure"] = [[each.start, each.stop] for each in track.unsure]
     if subjects.choice:
         finding["choice"] = subjects.choice
     shot = bisect_right(search.camera.cuts, frames.start)

@@ -45,10 +45,10 @@ class RunRecord:
 
     @property
     def is_current(self) -> bool:
-        """Whether this release has chosen all values of the config."""
+        """Whether a release that keeps records has chosen all values, so none needs a guess."""
         # resolved values, and those of initial weights, may come from any release
         is_own = all(r.get("code") not in ("init_value", "init_uncorrected") for r in self.inferred)
-        return self.release == RELEASE and self.config is not None and is_own
+        return self.release is not None and self.config is not None and is_own
 
     def to_json(self) -> str:
         """Return the text that checkpoints and ``record.json`` hold."""

@@ -212,7 +212,7 @@ def _find_difference(
         return f"model.{FEATURES}.backbone"
     if DETECTOR in finished and stored["detector"] != settings["detector"]:
         return f"model.{DETECTOR}"
-    is_current = stored[RELEASE_KEY] == provenance.RELEASE
+    is_current = stored[RELEASE_KEY] is not None
     for part in sorted(finished & stored["configs"].keys() & settings["configs"].keys()):
         old, new = stored["configs"][part], settings["configs"][part]
         if key := config_difference(old, new, whole_run=True, is_current=is_current):

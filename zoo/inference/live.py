@@ -10,15 +10,19 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.motion.windows import draw_mask
+from components.data.students.following import Follower, Observer, Sighting
 from registry.advice import public_function
 from registry.instances import Detections
 from registry.runtime.modules import eval_mode
 from registry.runtime.progress import write_line
+from registry.subjects import Mask
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.presence import OnlinePresence
 from zoo.inference.chain.zoom import choose_zoom, score_frames
 from zoo.inference.people import ANIMAL
 from zoo.inference.predict import make_predictor
+from zoo.inference.student import is_student, make_observer, to_points
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 
@@ -48,7 +52,8 @@ class LivePredictor:
     Each keeps its row, also if others come into view. Use one object per camera, from one thread.
 
     The constructor does all slow work, so that the first frame takes as long as any other. On a
-    CPU, light U-Nets run in ONNX Runtime if that is installed.
+    CPU, light U-Nets and students run in ONNX Runtime if that is installed. A student that has
+    lost its subject searches the whole frame now and then, which takes some tens of times as long.
 
     Args:
         model: from ``zoo.load``, or a reference as it takes them.
@@ -60,6 +65,7 @@ class LivePredictor:
 
     Attributes:
         names: the K landmark names.
+        presence: for a student, the probability that the last frame has shown its subject.
         zoom: how many times as large as in training the detector expects the animals; 1 unless
             ``example`` showed otherwise. It may be set.
 
@@ -75,6 +81,8 @@ class LivePredictor:
     """
 
     _noun = ANIMAL  # for pickles of earlier releases
+    _observer: Observer | None = None  # of a student, which needs none of the other stages
+    _seen: tuple[Sighting | None, tuple[int, int]] | None = None  # and the size of that frame
 
     @public_function
     def __init__(
@@ -93,6 +101,10 @@ class LivePredictor:
             model, device, min_score=min_score, num_individuals=num_individuals
         )
         self._noun = predictor.noun
+        self.names: list[str] = list(predictor.model.keypoints["names"])
+        if is_student(predictor.model):
+            self._set_up_student(predictor.model, min_score, examples)
+            return
         with eval_mode(predictor.model):
             self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
@@ -100,7 +112,6 @@ class LivePredictor:
         if examples:
             with eval_mode(predictor.model):
                 self._check_example(examples[0])
-        self.names: list[str] = list(predictor.model.keypoints["names"])
         left, top, width, height = predictor.preprocess.crop or (0, 0, *WARM_UP_SIZE)
         width, height = predictor.preprocess.frame_size or (left + width, top + height)
         frame = examples[0] if examples else Frame(np.zeros((height, width, 3), "u1"))
@@ -112,8 +123,51 @@ class LivePredictor:
             predictor.check_min_score(whole.step([frame]).estimates[0].keypoint_scores)
         self.reset()
 
+    def _set_up_student(self, model: Model, min_score: float, examples: list[Frame]) -> None:
+        self._model, self._min_score, self.zoom = model, min_score, 1.0
+        with eval_mode(model):
+            self._observer = make_observer(model)
+        blank = Frame(np.zeros((*WARM_UP_SIZE[::-1], 3), np.uint8))
+        for frame in NUM_WARM_UP_CALLS * (examples or [blank]):
+            self.reset()
+            self._follow(frame)
+        if examples and not self.presence:
+            write_line("the model does not see its subject in the example. Check it, and bgr.")
+        self.reset()
+
+    @property
+    def presence(self) -> float | None:
+        """0 if a student has not seen its subject; None for other models, and before a frame."""
+        return None if self._seen is None else self._seen[0].presence if self._seen[0] else 0.0
+
+    def read_mask(self) -> NDArray[np.bool_]:
+        """Return a student's mask (H, W) of the last frame; it is empty without the subject.
+
+        Raises:
+            ValueError: the model is no student, or has had no frame.
+        """
+        if self._seen is None:
+            raise ValueError("only a student gives masks here, once it has been given a frame.")
+        found, size = self._seen
+        if found is None:
+            return np.zeros(size[::-1], bool)
+        return draw_mask(Mask(found.mask, found.window), (0, 0, *size), size)
+
+    def _follow(self, frame: Frame) -> Poses:
+        with eval_mode(self._model):
+            found = self._follower.step(frame.image)
+        self._seen = found, (frame.image.shape[1], frame.image.shape[0])
+        points = np.full((1, len(self.names), 3), np.nan, np.float32)
+        if found is not None:
+            points[0] = to_points(found)
+        points[points[..., 2] < self._min_score, :2] = np.nan
+        return Poses(points[..., :2], points[..., 2])
+
     def reset(self) -> None:
-        """Forget which animal has which row, as before a new trial."""
+        """Forget which animal has which row, and where it was, as before a new trial."""
+        if self._observer is not None:
+            self._follower, self._seen = Follower(self._observer), None
+            return
         self._track = self._tracking.start()
         self._keep_present = OnlinePresence(self._chain.pose.model.predict_thresholds)
         self._expected: Array | None = None
@@ -133,6 +187,8 @@ class LivePredictor:
         Raises:
             ValueError: the frame is of another type or shape.
         """
+        if self._observer is not None:
+            return self._follow(self._to_frame(frame))
         chain = replace(self._chain, zoom=self.zoom)
         if isinstance(chain.detection, TopDown):
             chain = replace(chain, detection=replace(chain.detection, expected=self._expected))

@@ -20,6 +20,7 @@ from registry.runtime.modules import eval_mode
 from registry.runtime.progress import track_progress
 from registry.subjects import Box
 from registry.type_aliases import Array
+from zoo.inference.student import is_student
 from zoo.models.model import Model
 from zoo.recordings.prepared import PreparedRecording
 from zoo.recordings.recording import Recording, recording_name
@@ -32,7 +33,8 @@ View = tuple[tuple[int, int], Array, Box]  # frame and individual, the model's i
 
 def check_has_masks(model: Model, recording: Recording) -> None:
     """Raise ConfigError if neither the model nor a finder gives masks for a recording."""
-    if _draws_masks(model, recording) or _has_stored_masks(recording):
+    has_own = is_student(model) and not recording.is_prepared
+    if has_own or _draws_masks(model, recording) or _has_stored_masks(recording):
         return
     if recording.is_prepared:
         problem = "and none is stored with its crops. Crop the recording itself, with --subject X,Y"
@@ -55,6 +57,8 @@ def with_masks(
         raise FileNotFoundError(
             f"masks need the frame size of '{recording.path}', which is gone. Put it back."
         )
+    if tracks.masks is not None:  # those of a student
+        return tracks
     masks = read_stored_masks(recording)
     is_rough = isinstance(recording, PreparedRecording) and any(
         recording.store.finding(clip).get("rough_masks") for clip in recording.clips

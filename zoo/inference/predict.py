@@ -37,6 +37,7 @@ from zoo.inference.sources import (
     open_source,
     should_crop,
 )
+from zoo.inference.student import is_student
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.recordings.cropping import list_croppable
@@ -118,7 +119,7 @@ def predict(
         crop: first crop to the subjects, for a model that was trained on such crops and has
             no detector. They are cut while the frames are read; points are in pixels of the frame.
             By default, only a model whose config has ``data.crop_at_inference`` crops, as one of
-            ``discovery_pose`` does, and never a single image.
+            ``discovery_pose`` does, and never a single image. A student needs no crops.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
             recording's own timestamps take precedence. Images are decoded over time only with it.
         min_score: points with a lower confidence become NaN.
@@ -144,7 +145,8 @@ def predict(
             default it is the one that cropped the model's training frames.
         subject: which one to crop, as for :func:`zoo.prepare`; it implies ``crop``.
         masks: insist on ``Tracks.masks``. Crops and prepared sets bring the subject finder's masks
-            anyway. Where these are missing or rough, a factorized model then draws its own.
+            anyway, and a student its own. Where these are missing or rough, a factorized model
+            then draws them.
 
     Returns:
         :class:`zoo.Tracks` of T frames, N individuals (1 unless several were
@@ -448,7 +450,8 @@ def _write_results(
         file.unlink()
     is_missing = np.isnan(tracks.xy[tracks.predicted, ..., 0])
     num_frames, top_down = len(is_missing), predictor.top_down
-    num_absent = int(is_missing.all(axis=(1, 2)).sum()) if recording.is_prepared or top_down else 0
+    looks = recording.is_prepared or top_down or is_student(predictor.model)
+    num_absent = int(is_missing.all(axis=(1, 2)).sum()) if looks else 0
     is_counted = tracks.regions is not None or bool(top_down and top_down.given_count)
     return PredictionResult(
         input=input_path,

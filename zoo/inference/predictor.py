@@ -18,6 +18,7 @@ from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
 from components.data.media.grayscale import expand_gray
 from components.data.motion.cuts import CutDetector
+from components.data.students.following import Observer
 from registry.build import build
 from registry.errors import ConfigError
 from registry.findings import Finding
@@ -50,6 +51,7 @@ from zoo.inference.identities import Followed, GivenIdentities
 from zoo.inference.people import PERSON, noun_of
 from zoo.inference.resume_keys import ResumeKeys
 from zoo.inference.search import Search, in_region, iter_estimates, with_shortcuts
+from zoo.inference.student import add_findings, follow_recording, is_student, make_observer
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.part import to_part
@@ -269,6 +271,8 @@ class Predictor:
         proofread: Labels | None,
     ) -> Prediction:
         is_video = self.fps is not None or recording.is_from_video()
+        if is_student(self.model):
+            return self._run_student(recording, name, resume_files or {}, is_video)
         if (self.flow_interval or 1) > 1 and not is_video and not recording.is_single_image:
             reason = "the flow follows images only as a recording, with --fps."
             report_ignored(recording.path, "--flow-interval", reason)
@@ -357,6 +361,31 @@ class Predictor:
             plan.networks,
             tuple(problems),
         )
+
+    def _run_student(
+        self, recording: Recording, name: str, resume_files: Mapping[int, Path], is_video: bool
+    ) -> Prediction:
+        if (self.flow_interval or 1) > 1:
+            reason = "--flow-interval is ignored, since this model is faster than the flow."
+            report_ignored(recording.path, "--flow-interval", reason)
+        count, is_ordered = self.model.keypoints["count"], is_video or recording.is_numbered()
+        followed = follow_recording(
+            self._observer, recording, count, is_ordered, resume_files, self._resume_keys
+        )
+        tracks = self._make_tracks(recording, name, followed.points)
+        tracks = replace(
+            tracks,
+            doubtful=tuple(recording.cuts()),
+            individuals=self._identities.name(recording, tracks.xy.shape[1], None, []),
+            predicted_frames=recording.predicted_frames(followed.num_looked),
+        )
+        tracks, problems = add_findings(tracks, followed, recording)
+        tracks, distance = self._filter(tracks, recording, is_video)
+        return Prediction(tracks, distance, [], False, problems=tuple(problems))
+
+    @cached_property
+    def _observer(self) -> Observer:
+        return make_observer(self.model)
 
     def _make_searches(
         self, recording: Recording, is_video: bool, plan: PrecisionPlan

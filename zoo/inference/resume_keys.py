@@ -33,9 +33,7 @@ class ResumeKeys:
     def make_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
         """Return the file for the estimates of a chain in one clip."""
         file, thresholds = recording.data_file.absolute(), self._model.predict_thresholds
-        if file not in self._input_digests:
-            self._input_digests[file] = digest_files([file])
-        digest, status, changed = self._input_digests[file], file.stat(), thresholds.changed()
+        digest, status, changed = self._digest_input(recording), file.stat(), thresholds.changed()
 
         def make_key(source: str, settings: str) -> str:
             text = self._describe(chain, recording, clip, f" {settings}" if changed else "")
@@ -51,6 +49,18 @@ class ResumeKeys:
         return ResumeFile(
             path, key, shape, is_top_down, former_keys, appearance_length, chain.pose.precision
         )
+
+    def make_student_key(self, recording: Recording, clip: int) -> str:
+        """Return the key of a student's sightings in one clip."""
+        regions = recording.regions and recording.regions.to_dict()
+        settings = json.dumps([clip, regions, str(recording.part)])
+        return f"{self._weights_digest} {self._digest_input(recording)} student {settings}"
+
+    def _digest_input(self, recording: Recording) -> str:
+        file = recording.data_file.absolute()
+        if file not in self._input_digests:
+            self._input_digests[file] = digest_files([file])
+        return self._input_digests[file]
 
     def _describe(self, chain: Chain, recording: Recording, clip: int, thresholds: str) -> str:
         text = f" {chain.pose.num_peaks} peaks" if chain.pose.num_peaks > 1 else ""

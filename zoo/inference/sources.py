@@ -19,6 +19,7 @@ from registry.io.folders import LeftOut
 from registry.runtime.device import use_device
 from registry.runtime.progress import write_line
 from zoo.inference.predictor import Predictor
+from zoo.inference.student import is_student
 from zoo.models.preprocess import ImageLike
 from zoo.models.suitability import warn_if_transparent
 from zoo.recordings.cropping import build_reader, crop_recording, describe_search, list_croppable
@@ -54,7 +55,8 @@ def should_crop(predictor: Predictor, source: Path | ImageList, crop: bool | Non
     """Return whether to crop an input; with None, the model decides, and a line says so."""
     if isinstance(source, Path) and is_prepared(source):
         return False
-    if crop is not None or not predictor.preprocess.crop_at_inference:
+    is_automatic = predictor.preprocess.crop_at_inference and not is_student(predictor.model)
+    if crop is not None or not is_automatic:
         return bool(crop)
     if source.is_single_image if isinstance(source, ImageList) else is_single_image(source):
         return False
@@ -75,7 +77,7 @@ def check_source(source: Source) -> Path | ImageList:
 
 def open_input(predictor: Predictor, path: Path) -> list[Recording]:
     """Open the recordings at a path, limited to the user's regions and frames."""
-    has_detector = predictor.top_down is not None
+    has_detector = predictor.top_down is not None or is_student(predictor.model)
     cuts_regions = predictor.regions is not None and not is_prepared(path)
     recordings = open_recordings(path, predictor.preprocess, has_detector or cuts_regions)
     for recording in recordings:

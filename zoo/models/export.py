@@ -19,6 +19,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from components.pipelines.student import Student
 from registry.errors import did_you_mean
 from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
@@ -39,6 +40,7 @@ Batch = tuple[Tensor, ...]  # the inputs of a part, or its outputs
 
 PART_METHODS = {"detector": "predict", "renderer": "reconstruct"}  # part -> its method
 LANDMARK_FIELDS = ("xy", "cov", "affine", "score")  # what an exported detector may return
+STUDENT_FIELDS = ("mask", "presence")  # and those of a student, from the landmarks' extra
 METADATA_KEY = "keypoint-zoo.json"  # the description inside the file
 CHECK_BATCH_SIZES = (1, 3)
 TRACE_BATCH_SIZE = 2  # not among those that are checked, so that a hard-coded batch size is found
@@ -78,7 +80,8 @@ class Detector(nn.Module):
 
     def forward(self, images: Tensor) -> Batch:
         landmarks = self.pipeline.predict(images).landmarks
-        return tuple(getattr(landmarks, name) for name in self.outputs)
+        fields = {name: getattr(landmarks, name) for name in LANDMARK_FIELDS}
+        return tuple({**landmarks.extra, **fields}[name] for name in self.outputs)
 
 
 class Renderer(nn.Module):
@@ -118,7 +121,8 @@ def export(
         out: the file, ``.onnx``, ``.pt2`` or ``.pt``; replaced only if the new file passes.
         format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for current onnxscript),
             ``torch_export``, or ``torchscript`` (torch before 2.16).
-        part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them;
+        part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them,
+            and of a student also mask (B, 1, H, W) and presence (B,);
             ``renderer``: source, driving -> render.
         images: (N, 3, H, W) in [0, 1] to compare on, besides random ones; None for generated
             puppets. They also set the size for a model without ``preprocess``.
@@ -163,6 +167,7 @@ def export(
             **({"preprocess": framing} if framing else {}),
             "range": [0, 1],
             "takes_crops": takes_crops,
+            **({"window_scale": float(model.window_scale)} if isinstance(model, Student) else {}),
             "keypoints": getattr(model, "keypoints", None),
         }
         batches = _make_test_batches(net.inputs, test_images, generator)
@@ -213,6 +218,8 @@ def _wrap_for_export(model: nn.Module, part: str, test_images: Tensor) -> Detect
     if not landmarks.xy.shape[1]:
         raise ExportError(f"{type(model).__name__} has no {part}: it finds no landmarks.")
     fields = [name for name in LANDMARK_FIELDS if getattr(landmarks, name) is not None]
+    if isinstance(pipeline, Student):
+        fields += STUDENT_FIELDS
     return Detector(pipeline, fields).eval()
 
 

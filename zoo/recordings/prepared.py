@@ -173,7 +173,7 @@ class PreparedRecording(Recording):
         return np.nan_to_num(self.merge_clips(places), nan=-1).astype(np.int32)
 
     def cuts(self) -> list[PossibleIdSwitch]:
-        """Return where a clip continues an individual, except in a region that holds one animal."""
+        """Return where a clip continues an individual, and where its finder becomes unsure."""
         return self._cuts
 
     def _merge(
@@ -206,6 +206,11 @@ class PreparedRecording(Recording):
                 cut = PossibleIdSwitch(spans[clip][0], (first + individual,), "another clip")
                 self._cuts.append(cut)
             begun.add(individual)
+            for start, stop in self.store.finding(clip).get("unsure", ()):
+                frames = self._rows[clip][start:stop].tolist()
+                if frames and frames[0] < shape[0]:
+                    reason = describe_stretch(frames[-1])
+                    self._cuts.append(PossibleIdSwitch(frames[0], (first + individual,), reason))
         return merged
 
     def _region_name(self, clip: int) -> str | None:
@@ -288,6 +293,11 @@ class PreparedRecording(Recording):
         elif len(self.clips) == 1:  # between several clips, an unknown number of frames is missing
             self._indices = np.arange(len(names))
         return len(names)
+
+
+def describe_stretch(last: int) -> str:
+    """Return the reason of a doubtful moment, with which an unsure stretch begins."""
+    return f"unsure of the subject up to frame {last}"
 
 
 def list_recordings(store: FrameStore) -> list[PreparedRecording]:

@@ -14,7 +14,6 @@ from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
 from registry.config.loader import load_config
 from registry.io import checkpoint
-from registry.io.provenance import RELEASE
 from registry.io.run_record import read_run_record
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
@@ -58,7 +57,7 @@ def train_part(
         state = checkpoint.load(last)
         saved = json.loads(state["config"])
         # these runs record no config's name, which the record's own is_current asks for
-        is_current = read_run_record(state, folder).release == RELEASE
+        is_current = read_run_record(state, folder).release is not None
         if config_difference(saved, cfg, whole_run=True, is_current=is_current):
             last.unlink()
     job = train(cfg, folder, resume="auto", trial_step=trial_step)

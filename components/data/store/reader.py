@@ -49,7 +49,7 @@ from components.data.store.database import (
     prepare_hint,
 )
 from components.data.store.subject_tables import decode_mask
-from components.data.subjects.find import DEFAULT_FINDER, FILE_FINDER, MOTION_FINDER
+from components.data.subjects.find import DEFAULT_FINDER, FILE_FINDER, MOTION_FINDER, STUDENT_FINDER
 from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
 from registry.runtime import shell
@@ -505,6 +505,8 @@ class FrameStore:
         """Return the ``finder`` that crops a recording like its clips; nothing for ``auto``."""
         names = self.finders
         chosen = self.about.get("options", {}).get("finder")
+        if STUDENT_FINDER in names and not chosen:
+            return {"finder": {"type": STUDENT_FINDER}}
         if FILE_FINDER in names or (DEFAULT_FINDER in names and not chosen):
             return {"finder": {"type": DEFAULT_FINDER}}  # the files are of no other recording
         if names and chosen and (chosen.get("type") != DEFAULT_FINDER or DEFAULT_FINDER in names):

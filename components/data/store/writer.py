@@ -40,7 +40,7 @@ from components.data.store.recordings import (
 from components.data.store.repeat import Comparison
 from components.data.store.searches import adopt_searches, record_search
 from components.data.store.subject_tables import read_crops, read_finders
-from components.data.subjects.find import LABEL_FREE_FINDER
+from components.data.subjects.find import DEFAULT_FINDER, LABEL_FREE_FINDER, STUDENT_FINDER
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
@@ -54,6 +54,8 @@ from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distrib
 from registry.runtime.workers import map_ahead, open_pool
 
 SPOOL_DIR = ".spool"
+WORK_DIR = ".unfinished"  # of the finders; unlike the spool, it outlives an interruption
+FORMER_FINDERS = {None: LABEL_FREE_FINDER, "0.9.0": DEFAULT_FINDER}  # the default, by release
 PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
 CLIPS_PER_TRANSACTION = 32  # an interruption loses at most this many clips
 
@@ -117,6 +119,8 @@ def prepare(
     rank, world_size = init_work_sharing(launcher)
     divide = find_method(reader, "_divide_recordings", 0)
     recordings: Recordings | None = divide() if divide else None
+    if recordings:
+        reader._work_dir = out.absolute() / WORK_DIR
     if rank:
         if recordings:
             _share_default_finder(reader, world_size)
@@ -167,6 +171,7 @@ def prepare(
                 with database:
                     rows = [(key, json.dumps(value)) for key, value in summary.items()]
                     database.executemany("INSERT OR REPLACE INTO about VALUES (?, ?)", rows)
+            shutil.rmtree(out / WORK_DIR, ignore_errors=True)
         except BrokenExecutor as error:
             raise RunError(
                 "a process that reads images ended unexpectedly, as when memory runs out. Complete "
@@ -189,8 +194,11 @@ def _recall_crops(reader: Any, database: sqlite3.Connection) -> None:
     reader.earlier_finders = read_finders(database)
     if reader.keypoint_names:  # only changed labels make it return to a finished recording
         reader.earlier_crops = read_crops(database)
-    if not _has_key(database, "release"):
-        reader.default_finder = LABEL_FREE_FINDER
+    row = database.execute("SELECT value FROM about WHERE key = 'release'").fetchone()
+    release = row and json.loads(row[0])
+    # A model that has learned from a set must find the subject of all its recordings alike.
+    if release in FORMER_FINDERS and reader.default_finder == STUDENT_FINDER:
+        reader.default_finder = FORMER_FINDERS[release]
 
 
 def _share_default_finder(reader: Any, world_size: int) -> None:

@@ -57,6 +57,16 @@ class Sighting(NamedTuple):
     points: Array
     presence: float
 
+    @property
+    def is_present(self) -> bool:
+        """Whether it counts as the subject."""
+        return self.presence >= MIN_PRESENCE
+
+    @property
+    def is_sure(self) -> bool:
+        """Whether there is no reason to doubt that."""
+        return self.presence >= SURE_PRESENCE
+
 
 class Observer:
     """Shows windows of frames to a student.
@@ -67,8 +77,8 @@ class Observer:
     """
 
     def __init__(self, student: Any, size: int) -> None:
-        self.size = size
-        self.window_scale = float(student.window_scale)
+        self._size = size
+        self._window_scale = float(student.window_scale)
         self._smallest_window = float(student.smallest_window)
         self._student = student
         self._compute_maps = student.compute_maps
@@ -79,21 +89,21 @@ class Observer:
         """Return what a window of a frame (H, W, 3) or (H, W) shows; None if its mask is empty."""
         return self._look_at_all(frame, [window])[0]
 
-    def look_at_crop(self, crop: Array, window: Crop) -> Sighting | None:
-        """Do the same for a window that has been cut out already."""
-        return self._read([fit_image(crop, self.size)[0]], [window], None)[0]
-
     def look_closely(self, frame: Array, window: Crop) -> Sighting | None:
         """Look at a window, and once more around the subject if that is not in its middle."""
         first = self.look(frame, window)
         if first is None:
             return None
-        fitting = self.fit_window(first.box)
+        fitting = self._fit_window(first.box)
         misfit = np.abs(np.subtract(_corners(fitting), _corners(window))).max() / window[2]
         if misfit <= MAX_MISFIT:
             return first
         second = self.look(frame, fitting)
         return first if second is None else second
+
+    def look_after(self, frame: Array, last: Sighting) -> Sighting | None:
+        """Look closely at where the subject was in a neighbouring frame."""
+        return self.look_closely(frame, self._fit_window(last.box, last.window[2]))
 
     def search(self, frame: Array) -> Sighting | None:
         """Return the likeliest sighting in a whole frame, however unsure it is."""
@@ -102,13 +112,13 @@ class Observer:
         while batch := list(islice(windows, SEARCH_BATCH_SIZE)):
             hints += filter(None, self._look_at_all(frame, batch))
         hints.sort(key=lambda hint: -hint.presence)
-        places = (self.fit_window(hint.box) for hint in hints[:NUM_SEARCH_CANDIDATES])
+        places = (self._fit_window(hint.box) for hint in hints[:NUM_SEARCH_CANDIDATES])
         sightings = filter(None, (self.look_closely(frame, place) for place in places))
         return max(sightings, key=lambda each: each.presence, default=None)
 
-    def fit_window(self, box: Box, earlier_side: float | None = None) -> Crop:
+    def _fit_window(self, box: Box, earlier_side: float | None = None) -> Crop:
         """Return the window around a subject's box; its side moves slowly from an earlier one."""
-        side = max(self.window_scale * max(box[2:]), MIN_SIDE)
+        side = max(self._window_scale * max(box[2:]), MIN_SIDE)
         if earlier_side is not None:
             side = SIDE_INERTIA * earlier_side + (1 - SIDE_INERTIA) * side
         return window_around(box_centers(box).tolist(), (side, side))
@@ -124,19 +134,14 @@ class Observer:
             windows += [window_around(center, (side, side)) for center in product(*axes)]
         return windows
 
+    @torch.no_grad()
     def _look_at_all(self, frame: Array, windows: Sequence[Crop]) -> list[Sighting | None]:
         size = frame.shape[1::-1]
         windows = [_keep_in_touch(window, size) for window in windows]
         crops = [
-            fit_image(frame, self.size, crop=window, border=cv2.BORDER_REPLICATE, bilinear=True)[0]
+            fit_image(frame, self._size, crop=window, border=cv2.BORDER_REPLICATE, bilinear=True)[0]
             for window in windows
         ]
-        return self._read(crops, windows, size)
-
-    @torch.no_grad()
-    def _read(
-        self, crops: Sequence[Array], windows: Sequence[Crop], frame_size: Sequence[int] | None
-    ) -> list[Sighting | None]:
         parameter = next(self._student.parameters())
         pixels = torch.from_numpy(np.stack([expand_gray(crop) for crop in crops]))
         images = pixels.to(parameter.device).permute(0, 3, 1, 2).to(parameter.dtype) / 255
@@ -146,7 +151,7 @@ class Observer:
         masks = (outputs.extra["mask_logits"][:, 0] > 0).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()
         rows = zip(windows, masks, points, presences)
-        return [_to_sighting(*row, frame_size) for row in rows]
+        return [_to_sighting(*row, size) for row in rows]
 
 
 class Follower:
@@ -154,30 +159,35 @@ class Follower:
 
     Args:
         observer: has the student.
-        window, num_lost: the state of an earlier follower.
-
-    Attributes:
-        window: where it looks next; None until it has seen the subject.
-        num_lost: the frames since the last sighting.
+        last, num_lost: the state of an earlier follower: its last sighting, and the frames since.
     """
 
-    def __init__(self, observer: Observer, window: Crop | None = None, num_lost: int = 0) -> None:
+    def __init__(self, observer: Observer, last: Sighting | None = None, num_lost: int = 0) -> None:
         self._observer = observer
-        self.window = window
-        self.num_lost = num_lost
+        self._last = last
+        self._num_lost = num_lost
 
     def step(self, frame: Array) -> Sighting | None:
         """Return the subject in the next frame; None if it is absent."""
-        found = self.window and self._observer.look_closely(frame, self.window)
-        min_presence = SURE_PRESENCE if self.num_lost > MAX_SEARCH_INTERVAL else MIN_PRESENCE
-        if found is None or found.presence < min_presence:
+        found = self._last and self._observer.look_after(frame, self._last)
+        # Soon after a sighting, what is in its place is likely to be the subject.
+        is_recent = self._num_lost <= MAX_SEARCH_INTERVAL
+        if not (found and (found.is_present if is_recent else found.is_sure)):
             found = self._observer.search(frame) if self._is_search_due() else None
-            found = found if found and found.presence >= SURE_PRESENCE else None
-        if found is None:
-            self.num_lost += 1
+            found = found if found and found.is_sure else None
+        self._last = found or self._last
+        self._num_lost = 0 if found else self._num_lost + 1
+        return found
+
+    def find(self, image: Array) -> Sighting | None:
+        """Return the subject in an image that need not follow the last one; it may be unsure."""
+        found = self._last and self._observer.look_after(image, self._last)
+        if not (found and found.is_sure):
+            candidates = filter(None, (found, self._observer.search(image)))
+            found = max(candidates, key=lambda each: each.presence, default=None)
+        if not (found and found.is_present):
             return None
-        self.window = self._observer.fit_window(found.box, found.window[2])
-        self.num_lost = 0
+        self._last = found
         return found
 
     def follow(self, frames: Iterable[Array]) -> Iterator[Sighting | None]:
@@ -197,26 +207,23 @@ class Follower:
         yield from [None] * len(skipped)
 
     def _is_search_due(self) -> bool:
-        is_power_of_two = self.num_lost.bit_count() <= 1
-        return is_power_of_two or self.num_lost % MAX_SEARCH_INTERVAL == 0
+        is_power_of_two = self._num_lost.bit_count() <= 1
+        return is_power_of_two or self._num_lost % MAX_SEARCH_INTERVAL == 0
 
     def _follow_back(self, frames: Sequence[Array], last: Sighting) -> list[Sighting | None]:
         sightings: list[Sighting | None] = [None] * len(frames)
         for t in reversed(range(len(frames))):
-            window = self._observer.fit_window(last.box, last.window[2])
-            found = self._observer.look_closely(frames[t], window)
-            if found is None or found.presence < MIN_PRESENCE:
+            found = self._observer.look_after(frames[t], last)
+            if not (found and found.is_present):
                 break
             sightings[t] = last = found
         return sightings
 
 
 def _to_sighting(
-    window: Crop, mask: Array, points: Array, presence: float, frame_size: Sequence[int] | None
+    window: Crop, mask: Array, points: Array, presence: float, frame_size: Sequence[int]
 ) -> Sighting | None:
-    if frame_size is not None:
-        mask = mask & inside_frame(window, frame_size, mask.shape)
-    mask = _keep_main_part(mask)
+    mask = _keep_main_part(mask & inside_frame(window, frame_size, mask.shape))
     box = mask_box(mask, window)
     if box is None or mask.mean() < MIN_AREA:
         return None

@@ -14,20 +14,19 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.media.resize import Crop
 from components.data.motion.keyframe_choice import order_by_distance
 from components.data.motion.windows import draw_mask, window_affine
 from components.data.students.examples import Example, make_example
-from components.data.students.following import Observer, Sighting
-from components.data.students.stretches import MIN_PRESENCE, SURE_PRESENCE
+from components.data.students.following import Follower, Observer, Sighting
 from components.data.subjects.following import follow_subject
 from components.data.subjects.keyframes import Keyframe
+from components.data.subjects.survey import is_same_subject, measure_overlap
 from registry.subjects import Box, Mask, Prompt
 
 SPREAD_LENGTH = 2  # keyframes of a lesson that only adds another part of the recording
 UNSURE_LENGTH = 4  # and of one that leads into an unsure stretch
 MAX_UNSURE_SHARE = 0.6  # of a round's keyframes
-PROMPT_GROWTH = 0.06  # of the student's box to each side, since it may lack a thin part
+PROMPT_GROWTH = 0.03  # of the student's box to each side, since it may lack a thin part
 MIN_AGREEMENT = 0.5  # IoU of student and teacher where a lesson begins
 MAX_AREA_JUMP = 2.5  # from one keyframe to the next; after more, the teacher may have slipped
 NO_PATIENCE = 0
@@ -55,7 +54,10 @@ class Lessons:
         keyframes: in the order of time.
         max_step: frames between two of them that a subject can be followed through.
         get_segmenter: returns a ``VideoSegmenter``.
-        course: what has been taught; it grows.
+        detect: returns the boxes of the subject's class in a keyframe.
+
+    Attributes:
+        course: what has been taught.
     """
 
     def __init__(
@@ -63,10 +65,11 @@ class Lessons:
         keyframes: Sequence[Keyframe],
         max_step: int,
         get_segmenter: Callable[[], Any],
-        course: Course,
+        detect: Callable[[Keyframe], Sequence[Box]],
     ) -> None:
         self.keyframes = keyframes
-        self.course = course
+        self.course = Course()
+        self._detect = detect
         self._max_step = max_step
         self._get_segmenter = get_segmenter
         self._indices = {keyframe.number: index for index, keyframe in enumerate(keyframes)}
@@ -80,27 +83,18 @@ class Lessons:
 
     def assess(self, observer: Observer) -> dict[int, Sighting]:
         """Return what the student sees in the keyframes, in pixels of their images, by number."""
-        sightings: dict[int, Sighting] = {}
-        window: Crop | None = None
-        for keyframe in self.keyframes:
-            image = keyframe.image()
-            found = window and observer.look_closely(image, window)
-            if found is None or found.presence < SURE_PRESENCE:
-                candidates = filter(None, (found, observer.search(image)))
-                found = max(candidates, key=lambda each: each.presence, default=None)
-            if found is not None and found.presence >= MIN_PRESENCE:
-                sightings[keyframe.number] = found
-                window = observer.fit_window(found.box)
-        return sightings
+        follower = Follower(observer)
+        sightings = {each.number: follower.find(each.image()) for each in self.keyframes}
+        return {number: found for number, found in sightings.items() if found}
 
     def give(self, sightings: Mapping[int, Sighting], count: int) -> Iterator[int]:
         """Show the teacher ``count`` keyframes, and yield how many each lesson has taken."""
-        sure = {t for t, found in sightings.items() if found.presence >= SURE_PRESENCE}
+        sure = {t for t, found in sightings.items() if found.is_sure}
         unsure = self._plan_unsure(sure, round(MAX_UNSURE_SHARE * count))
         for span in chain(unsure, self._plan_spread(sure)):
             span = span[:count]
             found = sightings[span[0].number]
-            self._teach(span, _to_prompts(span[0], found), found)
+            self._teach(span, _to_prompts(span[0], found, self._detect(span[0])), found)
             yield len(span)
             if not (count := count - len(span)):
                 return
@@ -156,16 +150,22 @@ class Lessons:
                 course.taught.append(number)
 
 
-def _to_prompts(keyframe: Keyframe, found: Sighting) -> list[Prompt]:
-    """Return the box of a sighting, and the point that lies deepest in its mask."""
-    left, top, width, height = found.box
+def _to_prompts(keyframe: Keyframe, found: Sighting, detected: Sequence[Box]) -> list[Prompt]:
+    """Return the box of a sighting, and the point that lies deepest in its mask.
+
+    A detector's box of the same subject goes first. With the student's own, whatever it has wrongly
+    masked, such as a bicycle beside a child, would be taught to it again.
+    """
+    to_frame = 1 / _measure_scale(keyframe)
+    left, top, width, height = own = _scale(found.box, to_frame)
     margin = PROMPT_GROWTH * max(width, height)
-    box = left - margin, top - margin, width + 2 * margin, height + 2 * margin
+    grown = left - margin, top - margin, width + 2 * margin, height + 2 * margin
+    best = max(detected, key=lambda box: measure_overlap(box, own), default=grown)
+    box = best if is_same_subject(best, own) else grown
     depth = cv2.distanceTransform(np.pad(found.mask, 1).astype(np.uint8), cv2.DIST_L2, 3)
     row, column = np.unravel_index(depth[1:-1, 1:-1].argmax(), found.mask.shape)
     x, y, _ = window_affine(found.window, found.mask.shape) @ (column, row, 1)
-    to_frame = 1 / _measure_scale(keyframe)
-    return [Prompt(_scale(each, to_frame), keyframe.number) for each in (box, (x, y, 0, 0))]
+    return [Prompt(box, keyframe.number), Prompt(_scale((x, y, 0, 0), to_frame), keyframe.number)]
 
 
 def _agrees(seen: Sighting, mask: Mask) -> bool:

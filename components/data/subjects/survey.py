@@ -125,7 +125,7 @@ class Survey:
         votes: dict[str, float] = defaultdict(float)
         for keyframe, box in views:
             detections = [row.detection for row in self._look(keyframe)]
-            best = max(detections, key=lambda each: _overlap(each.box, box), default=None)
+            best = max(detections, key=lambda each: measure_overlap(each.box, box), default=None)
             if best is not None and is_same_subject(best.box, box):
                 if best.label_confidence >= SURE_CONFIDENCE:
                     return str(best.label)
@@ -186,10 +186,11 @@ class Survey:
 
 def is_same_subject(box: Box, other: Box) -> bool:
     """Return whether two boxes of one frame are around the same subject."""
-    return _overlap(box, other) >= MIN_SAME_OVERLAP
+    return measure_overlap(box, other) >= MIN_SAME_OVERLAP
 
 
-def _overlap(box: Box, other: Box) -> float:
+def measure_overlap(box: Box, other: Box) -> float:
+    """Return the smaller of the shares of two boxes that lie within the other."""
     return min(share_inside(box, other), share_inside(other, box))
 
 

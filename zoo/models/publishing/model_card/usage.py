@@ -61,6 +61,7 @@ USAGE_IMPORTS = {
     "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",
 }
 FINDER_DOWNLOADS = {
+    "detectors/student": "DETR, SAM 2 and MobileNetV4",
     "detectors/tracked": "DETR and SAM 2",
     "detectors/sam2": "DINOv2 and SAM 2",
     "detectors/features": "DINOv2",
@@ -102,6 +103,15 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
 
 def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
     """Return the paragraphs on crops; '' for a model that was trained on whole frames."""
+    if config["architecture"]["type"] == "pipelines/student":
+        return (
+            "This model finds the subject that it was taught in whole frames, and gives its points "
+            "and its mask. It needs no other network, and says where it does not see that "
+            f"subject:\n\n```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} "
+            "clip.mp4 --out results\n```\n\n"
+            "`model.predict` and an exported file take only square crops around the subject. In "
+            "Python, use `zoo.predict`:\n\n"
+        )
     if has_detector(config):
         return (
             "This model finds its subjects in whole frames, and tracks them in a video:\n\n"
