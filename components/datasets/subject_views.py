@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from components.data.motion.keyframe_choice import FrameId
 from components.data.store.reader import FrameStore
-from components.data.students.stored_examples import read_examples, to_example
+from components.data.students.stored_examples import read_examples, select_sure, to_example
 from components.data.students.views import Views
 from registry.data.map_style import MapStyleDataset
 from registry.errors import ConfigError
@@ -43,6 +44,7 @@ class SubjectViews(MapStyleDataset):
         rotation: the most degrees by which a view is turned; 180 for a camera that looks down.
         max_frames: the most items of ``frame_dataset`` that are used, evenly spaced.
         mask_frames: so many frames from all over the set are added, which teach only the mask.
+        edges: limbs between the keypoints; if empty, those of ``frame_dataset``.
 
     Attributes:
         pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
@@ -65,6 +67,7 @@ class SubjectViews(MapStyleDataset):
         rotation: float = 15.0,
         max_frames: int = 480,
         mask_frames: int = 120,
+        edges: Sequence[Sequence[int]] = (),
     ) -> None:
         from registry.data.loader import evenly_spaced  # lazy: this imports torch
 
@@ -76,7 +79,8 @@ class SubjectViews(MapStyleDataset):
         if not self.frame_dataset.keypoint_names:
             raise ValueError("frame_dataset has no keypoints. Give it annotations.")
         self.keypoint_names = self.frame_dataset.keypoint_names
-        self.edges, self.flip_pairs = self.frame_dataset.edges, self.frame_dataset.flip_pairs
+        self.edges = tuple((a, b) for a, b in edges) or self.frame_dataset.edges
+        self.flip_pairs = self.frame_dataset.flip_pairs
         self.skipped_clips = getattr(frame_dataset, "skipped_clips", [])
         self.image_size, self.crop_scale = image_size, store.crop_scale
         self._store, self._rotation = store, rotation
@@ -84,7 +88,7 @@ class SubjectViews(MapStyleDataset):
         self._items: dict[FrameId, int | None] = {self.frame_dataset._locate(i): i for i in indices}
         for frame in evenly_spaced(int(store.lengths.sum()), mask_frames):
             self._items.setdefault(frames._locate_frame(frame), None)
-        self._places = _select_sure(store, list(self._items))
+        self._places = select_sure(store, list(self._items))
         if not self._places:
             raise ValueError(NEEDS_MASKS)
         self._views: Views | None = None
@@ -94,8 +98,8 @@ class SubjectViews(MapStyleDataset):
 
     @property
     def skeleton(self) -> list[tuple[int, int]]:
-        """The limbs that ``frame_dataset`` has found, or else its ``edges``."""
-        return list(getattr(self.frame_dataset, "skeleton", None) or self.edges)
+        """The limbs of ``edges``, or else those that ``frame_dataset`` has found."""
+        return list(self.edges or getattr(self.frame_dataset, "skeleton", ()))
 
     @property
     def examples(self) -> list[Any]:
@@ -157,15 +161,3 @@ class SubjectViews(MapStyleDataset):
         clip, t = self._places[index]
         name = f"{self._store.name(clip)}/{self._store.frame_name(clip, t)}"
         return {"name": name, "size": self._store.size(clip, t)}
-
-
-def _select_sure(store: FrameStore, places: list[FrameId]) -> list[FrameId]:
-    """Return the places that have a mask of which their finder was sure, in the order of time."""
-    unsure = {clip: store.finding(clip).get("unsure", ()) for clip, _ in places}
-
-    def is_sure(clip: int, t: int) -> bool:
-        mask = store.subject_mask(clip, t)
-        has_mask = mask is not None and mask.max() >= 0.5
-        return has_mask and not any(start <= t < stop for start, stop in unsure[clip])
-
-    return sorted(place for place in places if is_sure(*place))

@@ -147,7 +147,7 @@ class Student(Tracked):
         keyframes, shots = _read_keyframes(footage, step)
         search = ShotSearch(footage, survey, None, lambda: None)
         candidate, starts = _choose_starts(footage, survey, search, keyframes, shots)
-        detect = partial(_detect_class, survey, candidate.label)
+        detect = partial(_detect, survey, candidate.label)
         lessons = Lessons(keyframes, step, partial(self._get_segmenter, footage), detect)
 
         def begin() -> None:
@@ -213,8 +213,8 @@ def _choose_starts(
     raise _CannotFollow("the frames that were sampled show no such subject")
 
 
-def _detect_class(survey: Survey, label: str, keyframe: Keyframe) -> list[Box]:
-    return [] if label == UNKNOWN else survey.find_boxes(keyframe, label)
+def _detect(survey: Survey, label: str, keyframe: Keyframe) -> list[Box]:
+    return [] if label == UNKNOWN else survey.find_all_boxes(keyframe)
 
 
 def _check_student(

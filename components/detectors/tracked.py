@@ -160,7 +160,12 @@ class Tracked:
         sample = read_keyframes(footage, self.interval, self.max_interval, count)
         if learned and survey.find_class(sample, learned):
             return False
-        return is_laboratory or not survey.knows_subject(sample)
+        if is_laboratory:
+            return True
+        if static.tracks:
+            return not survey.knows_subject(sample)
+        # Over a plain floor, a panning camera looks static, and motion then has no answer to lose.
+        return not survey.knows_subject(sample, share=0)
 
     def _find_without_labels(self, footage: Footage, static: Subjects | None) -> Subjects:
         if static is None:

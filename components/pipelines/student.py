@@ -24,7 +24,6 @@ from registry.roles import PIPELINES
 MASK_UPSAMPLING = 4  # pixels of the mask along the side of one feature
 MIN_POOLED_WEIGHT = 1e-3  # of each feature, so that an empty mask pools the whole window
 SMALL_PERCENTILE = 5
-DEFAULT_SMALLEST = 0.25
 SCORE_MOMENTUM = 0.05
 
 
@@ -60,7 +59,7 @@ class Student(BasePipeline):
     Attributes:
         window_scale: side of its window, in lengths of the subject.
         smallest_window: that of a small subject in training, as a share of the frame's longer
-            side. A search goes down to it.
+            side; 0 if unknown. A search goes down to it, and what is far smaller is doubted.
         usual_score: the running mean of its landmarks' scores in training. A lower one lowers the
             presence.
 
@@ -84,7 +83,7 @@ class Student(BasePipeline):
         self.subject_head = nn.Conv2d(feature_channels, MASK_UPSAMPLING**2 + 1, 3, padding=1)
         self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
         self.register_buffer("window_scale", torch.tensor(DEFAULT_CROP_SCALE))
-        self.register_buffer("smallest_window", torch.tensor(DEFAULT_SMALLEST))
+        self.register_buffer("smallest_window", torch.tensor(0.0))
         self.register_buffer("usual_score", torch.tensor(1.0))
         self.infers = frozenset(nested("landmarks", bottleneck))
         self.fills = self.infers | {"extra.mask_logits", "extra.presence_logits"}

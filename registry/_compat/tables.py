@@ -35,6 +35,8 @@ LATER_COMPONENTS = frozenset(
     detectors/mask_files detectors/tracked transforms/center_weight datasets/point_tracks
     pipelines/pose_discovery decoders/part_colors encoders/part_colors losses/landmark_templates
     losses/mask_likelihood rasterizers/part_masks transforms/flow_mask transforms/recolor
+    datasets/subject_examples datasets/subject_views detectors/student losses/subject
+    pipelines/student
     """.split()  # noqa: SIM905
 )
 # Optional attributes that roles have gained after 0.5.0. Users' classes get no default for them,

@@ -19,6 +19,7 @@ from registry import ROLES, ConfigError
 from registry.contract import Encoding, need
 from registry.testing.checks import find_style_problems
 from registry.testing.instance_checks import NUM_FINDER_FRAMES
+from tests.project.test_configs import own_data
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers.bbc_pose import bbc_pose
@@ -28,6 +29,7 @@ from tests.support.tiny.component_arguments import (
     EXAMPLES,
     RELEASES,
 )
+from tests.support.tiny.students import write_examples
 
 NAMES = sorted(
     f"{role}/{file.stem}"
@@ -64,6 +66,8 @@ def write_files():
         cv2.imwrite(f"frames/walk/{n}.png", np.full((20, 24, 3), 40 * n, np.uint8))
     rows = "".join(f"walk/{n}.png,3,4,{10 + n},11\n" for n in range(3))
     Path("points.csv").write_text(f"file,head_x,head_y,tail_x,tail_y\n{rows}")
+    write_examples("examples.npz")
+    own_data("video", Path("walk"), None)
     box = {"image_id": 0, "bbox": [3, 4, 8, 7], "keypoints": [3, 4, 2, 10, 11, 2]}
     coco = {"images": [{"id": 0, "file_name": "frames/walk/1.png"}], "annotations": [box]}
     Path("boxes.json").write_text(json.dumps(coco))

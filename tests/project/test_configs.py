@@ -34,6 +34,7 @@ from registry.training.step import ClippingOptimWrapper
 from tests.support.cases import for_each, sweep
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
+from tests.support.tiny.students import write_examples
 from zoo.catalog import index
 
 CONFIGS = sorted((ROOT / "configs").glob("*.py"))
@@ -65,6 +66,7 @@ QUICK = {
     "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
     "pipelines/pose_discovery": "discovery_pose",
     "pipelines/reconstruction": "keypointgan_puppets",
+    "pipelines/student": "discovery_student",
 }
 # Each adds metrics that need large networks to a config that is trained here.
 RESCORED = {"fomm_taichi_akd_aed": "fomm_taichi", "savp_bair_fvd": "savp_bair"}
@@ -131,6 +133,12 @@ def own_data(name, root, release):
         ]
         for split in ("fit", "test"):
             (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
+    elif name == "examples":
+        write_examples(root.with_suffix(".npz"))
+    elif name == "teacher":
+        rows = [f"walk/{t}.png," + ",".join(["10,20"] * 4) for t in range(3)]
+        names = ",".join(f"p{j}_x,p{j}_y" for j in range(4))
+        root.with_suffix(".csv").write_text("\n".join([f"file,{names}", *rows]))
     elif name == "mocap":
         root.mkdir()
         person = read_skeleton()
@@ -166,7 +174,7 @@ def own_data(name, root, release):
         ]
         table.write_text("\n".join([f"file,{names}", *rows]))
         reader = Video(raw=str(frames.parent), annotations=str(table))
-        prepare(reader, root, origin={}, image_size=64)
+        prepare(reader, root, origin={"reader": "video"}, image_size=64)
 
 
 def write_clips_with_prior(root):

@@ -99,6 +99,7 @@ _TRACK_FORMATS = {
 # old module -> old name -> "name" in the present module, or "module:name"
 RENAMED = {
     "zoo": {"open_model": "zoo._compat.functions:open_model"},
+    "zoo.inference.chain.backend": {"OnnxUNet": "components.layers.acceleration:OnnxNetwork"},
     "zoo.animation": {
         "Animated": "AnimationResult",
         "forecast": "zoo.rendering.forecast:forecast",

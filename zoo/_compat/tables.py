@@ -40,11 +40,14 @@ ENTRIES: dict[str, tuple[str, dict[str, Any]]] = {
 _ON_PHOTOS = ("autolink", "dve", "factorized", "imm", "lorenz", "sanchez", "thewlis", "zhang")
 LATER_ENTRIES = {
     "discovery-pose",
+    "discovery-student",
+    "distilled-student",
     "factorized-clip",
     "factorized-gestures",
     "factorized-mafl",
     "keypointgan-gestures",
     "named-ensemble-v2",
+    "subject-student",
     *(f"{name}-photos" for name in _ON_PHOTOS),
 }
 

@@ -1,11 +1,18 @@
 """Distil a model into a fast network, or adapt it to a video.
 
+  keypoint-zoo distill named-person-v2 clip.mp4 --standalone --out work_dirs/fast
+  keypoint-zoo predict work_dirs/fast clip.mp4 --out results
+
+With --standalone, the result is a student: one small network that finds, masks
+and poses the subject of these recordings, and needs no other network. A student
+as the teacher is adapted to them.
+
   keypoint-zoo train discovery_pose --cfg-options data.train.root=photos
   keypoint-zoo distill work_dirs/discovery_pose photos --out work_dirs/small
   keypoint-zoo predict work_dirs/small clip.mp4 --out results
 
-Trains the config distilled_frames on the teacher's landmarks in unlabelled
-images. Images are rotated by up to 15 degrees; if the teacher follows a subject
+Otherwise it trains the config distilled_frames, which takes crops if its teacher
+does. Images are rotated by up to 15 degrees; if the teacher follows a subject
 that faces any direction, add --cfg-options rotation=180. Repeat the command to
 resume after an interruption.
 
@@ -21,7 +28,14 @@ import argparse
 import os
 from collections.abc import Sequence
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, PRECISION_OPTION, CommandResult, notice
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    PRECISION_OPTION,
+    SUBJECT_OPTION,
+    CommandResult,
+    notice,
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -36,13 +50,25 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         default="work_dirs/distilled",
         help="output folder (default: %(default)s)",
     )
+    parser.add_argument(
+        "--standalone",
+        action="store_true",
+        help="make a student that finds and masks its subject by itself",
+    )
+    parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)
     parser.add_argument("--precision", **PRECISION_OPTION)
 
 
 def run(
-    teacher: str, data: str, out: str, cfg_options: Sequence[str], device: str | None = None
+    teacher: str,
+    data: str,
+    out: str,
+    cfg_options: Sequence[str],
+    device: str | None = None,
+    standalone: bool = False,
+    subject: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -50,7 +76,15 @@ def run(
     from zoo.distillation.distill import distill
 
     try:
-        job = distill(teacher, data, out, options=cfg_options, device=device)
+        job = distill(
+            teacher,
+            data,
+            out,
+            options=cfg_options,
+            device=device,
+            standalone=standalone,
+            subject=subject,
+        )
     except Interrupted as stop:
         document = {"checkpoint": os.path.normpath(stop.checkpoint)}
         return CommandResult(document, ["Stopped. The same command continues."], 128 + stop.signal)

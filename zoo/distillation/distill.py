@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from components.data.landmark_cache import fingerprint
+from components.data.sources.find_clips import find_clips
 from components.data.store.reader import is_prepared
+from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.config.loader import load_config
 from registry.config.options import parse_options
@@ -20,7 +22,7 @@ from registry.findings import Finding
 from registry.framing import SCORED_SPLITS, summarize
 from registry.image_size import require_square
 from registry.io import checkpoint
-from registry.io.folders import claim_folder
+from registry.io.folders import LeftOut, claim_folder
 from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import write_line
 from registry.training.job import Job
@@ -34,10 +36,18 @@ from zoo.distillation.adaptation import (
     prepare_adaptation,
 )
 from zoo.distillation.resuming import reconcile_with_run
+from zoo.distillation.standalone import (
+    CROPS_DIR,
+    POINTS_FILE,
+    build_standalone_config,
+    prepare_data,
+)
+from zoo.inference.predictor import Predictor
+from zoo.inference.sources import crop_and_open
 from zoo.models.load import load
-from zoo.models.model import Model
+from zoo.models.model import MAX_CROP_ASPECT, Model
 from zoo.models.publishing.as_part import describe_as_part
-from zoo.recordings.recording import Recording, check_exists
+from zoo.recordings.recording import Recording, check_exists, is_single_image
 
 BASE_CONFIG = "distilled_frames"
 TEACHER_DIR = "teacher"  # in the run's folder; holds the teacher's weights for train.init
@@ -56,13 +66,20 @@ def distill(
     *,
     options: Sequence[str] | Mapping[str, Any] = (),
     device: str | None = None,
+    standalone: bool = False,
+    subject: SubjectLike | None = None,
 ) -> Job:
-    """Train a small U-Net to find the landmarks of another model, or adapt one to a recording.
+    """Train a small network to find the landmarks of another model, or adapt one to a recording.
 
     It needs no labels. The result has the teacher's landmarks, names and limbs, and needs neither
     the teacher nor its backbone. Repeat the call to resume after an interruption.
 
-    Usually, a new network is trained with the config ``distilled_frames``. A teacher with a
+    With ``standalone``, the result is a *student* of the config ``distilled_student``. It finds and
+    masks the subject of ``data`` by itself, so that predicting needs no other network. The teacher
+    sees at most 240 frames. If it is a student itself, the new one starts from its weights.
+
+    Otherwise a U-Net is trained with the config ``distilled_frames``. It takes what its teacher
+    takes, so recordings are first cropped for a teacher that has learned from crops. One with a
     detector, such as ``named-rodent-v2``, is adapted instead if ``data`` shows whole frames: its
     detector and its small network go on learning from the points that it is sure of, the latter
     with the config ``named_frames``. Options that shape a network, such as ``width``, or that
@@ -77,6 +94,8 @@ def distill(
         options: config overrides, as a mapping or as ``KEY=VALUE`` strings. With ``data.fit`` and
             ``data.test``, student and teacher are scored side by side.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
+        standalone: make a student that finds its subject by itself.
+        subject: which one of a recording to crop, as for :func:`zoo.prepare`.
 
     Returns:
         The finished job, with its ``work_dir``, the ``rows`` of its scores and its ``summary``.
@@ -88,8 +107,18 @@ def distill(
     model, out = load(teacher), Path(out)
     overrides = dict(options if isinstance(options, Mapping) else parse_options(options))
     check_exists(data := Path(data).absolute())
+    subject = None if subject is None else format_selection(subject)
+    if subject is not None and is_prepared(data):
+        raise ConfigError(f"'{data}' is cropped already. Give the recording, or no --subject.")
+    _check_kind(out, standalone)
+    if standalone:
+        return _distill_standalone(model, teacher, data, out, overrides, device, subject)
     recordings = _find_recordings_to_adapt(model, teacher, data, out, overrides)
-    student_options = {"data.train.root": str(data), **overrides}
+    crops = "data.train.root" not in overrides and _needs_crops(model, data, out)
+    if subject is not None and (recordings or not crops):
+        raise ConfigError("--subject has no effect, since nothing is cropped. Add --standalone.")
+    root = out.absolute() / CROPS_DIR if crops else data
+    student_options = {"data.train.root": str(root), **overrides}
     cfg = None if recordings else _build_config(model, teacher, student_options)
     with claim_folder(out, owner="distill", reentrant=True):
         _save_teacher(model, out)
@@ -103,10 +132,70 @@ def distill(
                 write_line(f"{error} {NEW_STUDENT_NOTE}")
                 shutil.rmtree(out / ADAPTATION_DIR)
                 cfg = _build_config(model, teacher, student_options)
-        cfg = reconcile_with_run(cfg, out)
-        return train_and_evaluate(
-            cfg, out, resume="auto", device=device, init_root=out, command="distill"
-        )
+        if crops and not (out / ADAPTATION_DIR).is_dir():
+            with use_device(device):
+                _crop_as_teacher(model, data, out, subject)
+        return _train(reconcile_with_run(cfg, out), out, device)
+
+
+def _train(cfg: Mapping[str, Any], out: Path, device: str | None) -> Job:
+    return train_and_evaluate(
+        cfg, out, resume="auto", device=device, init_root=out, command="distill"
+    )
+
+
+def _check_kind(out: Path, standalone: bool) -> None:
+    """Raise ConfigError if a folder was begun with the other choice of ``standalone``."""
+    was_standalone = (out / POINTS_FILE).is_file()
+    has_begun = was_standalone or (out / "last.pth").is_file() or (out / ADAPTATION_DIR).is_dir()
+    if has_begun and was_standalone != standalone and (out / TEACHER_DIR).is_dir():
+        how = "with" if was_standalone else "without"
+        raise ConfigError(f"'{out}' was begun {how} --standalone. Give another --out.")
+
+
+def _distill_standalone(
+    model: Model,
+    ref: str | Path,
+    data: Path,
+    out: Path,
+    options: Mapping[str, Any],
+    device: str | None,
+    subject: str | None,
+) -> Job:
+    _check_can_teach(model, ref)
+    cfg = build_standalone_config(model, ref, data, out, options, TEACHER_DIR)
+    with claim_folder(out, owner="distill", reentrant=True):
+        _save_teacher(model, out)
+        with use_device(device):
+            prepare_data(model.to(select_device()), data, out, subject)
+        return _train(reconcile_with_run(cfg, out), out, device)
+
+
+def _needs_crops(model: Model, data: Path, out: Path) -> bool:
+    """Return whether the teacher has learned from crops, and the data are whole frames."""
+    if is_prepared(data) or model.preprocess is None or not model.takes_crops:
+        return False
+    if (out / "last.pth").is_file():  # a run goes on as it has begun
+        return (out / CROPS_DIR).is_dir()
+    if is_single_image(data):
+        return False
+    if model.preprocess.crop_at_inference:
+        return True
+    # As in `predict`, such a model takes square images for crops.
+    [clip, *_] = find_clips(data, skipped=[], left_out=LeftOut(OSError))
+    size = clip.size(0)
+    return max(size) > MAX_CROP_ASPECT * min(size)
+
+
+def _crop_as_teacher(model: Model, data: Path, out: Path, subject: str | None) -> None:
+    write_line(f"{data}: cropping to the subject, as in the teacher's training.")
+    predictor = Predictor(model.to(select_device()), subject=subject)
+    crop_and_open(predictor, data, out / CROPS_DIR, LeftOut(OSError, ValueError))
+
+
+def _check_can_teach(model: Model, ref: str | Path) -> None:
+    if model.preprocess is None or not hasattr(model, "predict"):
+        raise ConfigError(f"'{ref}' finds no landmarks in images, so it cannot teach.")
 
 
 def _find_recordings_to_adapt(
@@ -176,8 +265,8 @@ def _adapt(
 
 def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the base config with the model as its teacher."""
-    if model.preprocess is None or not hasattr(model, "predict"):
-        raise ConfigError(f"'{ref}' finds no landmarks in images, so it cannot teach.")
+    _check_can_teach(model, ref)
+    assert model.preprocess is not None
     size = require_square(model.preprocess.image_size, f"distilling '{ref}'")
     keypoints = model.keypoints
     reduced = size // math.ceil(size / MAX_INPUT_SIZE)
@@ -224,7 +313,8 @@ def _save_teacher(model: Model, out: Path) -> None:
     """Store the teacher's weights as a checkpoint inside the run's folder."""
     file = out / TEACHER_DIR / "last.pth"
     weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
-    has_learned = (out / "last.pth").is_file() or (out / ADAPTATION_DIR / SUMMARY_FILE).is_file()
+    marks = "last.pth", POINTS_FILE, f"{ADAPTATION_DIR}/{SUMMARY_FILE}"
+    has_learned = any((out / mark).is_file() for mark in marks)
     started = has_learned and file.is_file()
     if started and fingerprint(checkpoint.load(file)["model"], "") != fingerprint(weights, ""):
         raise ConfigError(f"'{out}' has learned from another teacher. Give another --out.")

@@ -11,6 +11,7 @@ from registry._compat.configs import translate_tree
 from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
+from registry.framing import unwrap_node
 from registry.io import checkpoint, provenance
 from zoo.models.metadata import inference_config
 from zoo.moved_projects import PATH_KEYS, SPLITS
@@ -32,7 +33,7 @@ def reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
         return cfg
     state = checkpoint.load(file)
     saved = json.loads(state["config"])
-    old, new = saved["data"].get("train") or {}, cfg["data"]["train"]
+    old, new = unwrap_node(saved["data"].get("train")), unwrap_node(cfg["data"]["train"])
     has_moved = any(old.get(key) != new.get(key) for key in PATH_KEYS)
     # Without recorded digests, only the old path tells other data from data that have moved.
     is_checked = bool(provenance.read_record(out).get("inputs"))
@@ -40,8 +41,9 @@ def reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
         inputs = digest_training_data(LazyDatasets(parse_section(cfg, "data")), out)
         provenance.check_unchanged(out, inputs, "Give another --out.")
         for split, key in product(SPLITS, PATH_KEYS):
-            if saved["data"].get(split) and key in (cfg["data"].get(split) or ()):
-                saved["data"][split][key] = cfg["data"][split][key]
+            stored: Any = unwrap_node(saved["data"].get(split))
+            if stored and key in (present := unwrap_node(cfg["data"].get(split))):
+                stored[key] = present[key]
         checkpoint.save({**state, "config": json.dumps(saved)}, file)
     model = translate_tree(saved["model"])
     return {**cfg, "model": model} if _spelled_out(model) == _spelled_out(cfg["model"]) else cfg

@@ -18,7 +18,7 @@ import cv2
 import numpy as np
 
 from components.data.motion.windows import mask_box
-from components.data.students.following import Sighting
+from components.data.students.following import History, Sighting
 from registry.io.atomic import translate_disk_errors
 from registry.type_aliases import Array
 
@@ -27,8 +27,8 @@ POINT_BYTES = 3 * 4
 WHITE = 255
 
 Row = Sequence[Sighting | None]  # of one frame, by region
-# Is given the first frame, and for each region the last sighting and the frames since.
-Look = Callable[[int, Sequence[tuple[Sighting | None, int]]], Iterable[Row]]
+# Is given the first frame, and the history of each region.
+Look = Callable[[int, Sequence[History]], Iterable[Row]]
 
 
 def encode_mask(mask: Array) -> bytes:
@@ -59,12 +59,12 @@ class SightingFile:
             OSError: the file cannot be written.
         """
         header = hashlib.sha256(self.key.encode("utf-8", "replace")).digest()
-        earlier: list[tuple[Sighting | None, int]] = [(None, 0)] * self.num_regions
+        earlier = [History()] * self.num_regions
         start, size = 0, len(header)
         for row, end in self._read(header):
             yield row
             start, size = start + 1, end
-            earlier = [(new, 0) if new else (old, n + 1) for new, (old, n) in zip(row, earlier)]
+            earlier = [history.after(found) for history, found in zip(earlier, row)]
         rows = iter(look(start, earlier))
         # The file is opened late, so that an unreadable input leaves none.
         if (first := next(rows, None)) is None:

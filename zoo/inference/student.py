@@ -14,7 +14,7 @@ import numpy as np
 from components.data.formats.regions import Region
 from components.data.media.resize import fit_affine, to_normalized, to_pixels
 from components.data.motion.crop_notes import format_frames
-from components.data.students.following import Follower, Observer, Sighting
+from components.data.students.following import Follower, History, Observer, Sighting
 from components.data.students.stretches import find_unsure
 from components.pipelines.student import Student
 from registry.findings import Finding
@@ -98,7 +98,7 @@ def follow_recording(
             key = resume_keys.make_student_key(recording, clip)
             rows = SightingFile(resume_files[clip], key, len(regions), num_landmarks).collect(look)
         else:
-            rows = look(0, [(None, 0)] * len(regions))
+            rows = look(0, [History()] * len(regions))
         own_points, own_states = _gather(rows, regions, num_landmarks, spool)
         points.append(own_points)
         states.append(own_states)
@@ -162,16 +162,16 @@ def _look(
     regions: Sequence[Region | None],
     is_ordered: bool,
     start: int,
-    earlier: Sequence[tuple[Sighting | None, int]],
+    earlier: Sequence[History],
 ) -> Iterator[Row]:
-    """Yield the frames from ``start`` on, given the state of each region's follower."""
+    """Yield the frames from ``start`` on, given the history of each region's follower."""
     frames = recording.iter_frames(clip, start)
     if recording.is_prepared:
         return ([_look_at_crop(observer, frame)] for frame in frames)
     columns = []
-    for region, own, (last, num_lost) in zip(regions, tee(frames, len(regions)), earlier):
+    for region, own, history in zip(regions, tee(frames, len(regions)), earlier):
         images = map(partial(_cut, region), own)
-        follower = Follower(observer, last, num_lost)
+        follower = Follower(observer, history)
         columns.append(follower.follow(images) if is_ordered else map(follower.find, images))
     return zip(*columns, strict=True)
 

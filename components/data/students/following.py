@@ -29,7 +29,9 @@ MIN_AREA = 0.004  # of the window; a smaller mask is no subject
 MIN_PART_AREA = 0.05  # of the mask's main part
 MAX_PART_GAP = 0.1  # in sides of the window; what is farther from the main part is something else
 SIDE_INERTIA = 0.7  # so that the window follows a zoom, but not a stride
-MAX_MISFIT = 0.2  # in sides of the window; a subject that is so far off gets a second look
+MIN_WINDOW = 0.5  # in sides of the smallest one in training; what needs less may be a speck
+MAX_MISFIT = 0.2  # in sides of the window; a subject that is so far off gets another look
+MAX_FURTHER_LOOKS = 2
 
 SEARCH_SCALE_STEP = 2.2  # between the sides of the windows of a search
 SEARCH_STRIDE = 0.7  # in sides of a window
@@ -68,6 +70,20 @@ class Sighting(NamedTuple):
         return self.presence >= SURE_PRESENCE
 
 
+class History(NamedTuple):
+    """What a follower remembers: its last sighting, the frames since, and since a sure one."""
+
+    last: Sighting | None = None
+    num_lost: int = 0
+    num_unsure: int = 0
+
+    def after(self, found: Sighting | None) -> History:
+        """Return the history with one more frame."""
+        if found is None:
+            return History(self.last, self.num_lost + 1, self.num_unsure + 1)
+        return History(found, 0, 0 if found.is_sure else self.num_unsure + 1)
+
+
 class Observer:
     """Shows windows of frames to a student.
 
@@ -90,20 +106,20 @@ class Observer:
         return self._look_at_all(frame, [window])[0]
 
     def look_closely(self, frame: Array, window: Crop) -> Sighting | None:
-        """Look at a window, and once more around the subject if that is not in its middle."""
-        first = self.look(frame, window)
-        if first is None:
-            return None
-        fitting = self._fit_window(first.box)
-        misfit = np.abs(np.subtract(_corners(fitting), _corners(window))).max() / window[2]
-        if misfit <= MAX_MISFIT:
-            return first
-        second = self.look(frame, fitting)
-        return first if second is None else second
+        """Look at a window, and again around the subject until that lies in its middle."""
+        found = self.look(frame, window)
+        for _ in range(MAX_FURTHER_LOOKS):
+            if found is None:
+                break
+            fitting = self._fit_window(frame, found.box)
+            if _is_settled(found, fitting) or (closer := self.look(frame, fitting)) is None:
+                break
+            found = closer
+        return found
 
     def look_after(self, frame: Array, last: Sighting) -> Sighting | None:
         """Look closely at where the subject was in a neighbouring frame."""
-        return self.look_closely(frame, self._fit_window(last.box, last.window[2]))
+        return self.look_closely(frame, self._fit_window(frame, last.box, last.window[2]))
 
     def search(self, frame: Array) -> Sighting | None:
         """Return the likeliest sighting in a whole frame, however unsure it is."""
@@ -112,16 +128,27 @@ class Observer:
         while batch := list(islice(windows, SEARCH_BATCH_SIZE)):
             hints += filter(None, self._look_at_all(frame, batch))
         hints.sort(key=lambda hint: -hint.presence)
-        places = (self._fit_window(hint.box) for hint in hints[:NUM_SEARCH_CANDIDATES])
+        places = (self._fit_window(frame, hint.box) for hint in hints[:NUM_SEARCH_CANDIDATES])
         sightings = filter(None, (self.look_closely(frame, place) for place in places))
         return max(sightings, key=lambda each: each.presence, default=None)
 
-    def _fit_window(self, box: Box, earlier_side: float | None = None) -> Crop:
+    def _fit_window(self, frame: Array, box: Box, earlier_side: float | None = None) -> Crop:
         """Return the window around a subject's box; its side moves slowly from an earlier one."""
-        side = max(self._window_scale * max(box[2:]), MIN_SIDE)
+        side = max(self._window_scale * max(box[2:]), self._get_least_side(frame), MIN_SIDE)
         if earlier_side is not None:
             side = SIDE_INERTIA * earlier_side + (1 - SIDE_INERTIA) * side
         return window_around(box_centers(box).tolist(), (side, side))
+
+    def _get_least_side(self, frame: Array) -> float:
+        """Return the side in pixels below which the student has not been taught its subject."""
+        return float(
+            min(MIN_WINDOW * self._smallest_window, MIN_SEARCH_SHARE) * max(frame.shape[:2])
+        )
+
+    def _doubt_if_small(self, frame: Array, found: Sighting) -> Sighting:
+        side = self._window_scale * max(found.box[2:])
+        share = side / max(side, self._get_least_side(frame))
+        return found._replace(presence=found.presence * share**2)
 
     def _list_search_windows(self, size: Sequence[int]) -> list[Crop]:
         finest = max(FINEST_SEARCH * self._smallest_window, MIN_SEARCH_SHARE)
@@ -151,7 +178,8 @@ class Observer:
         masks = (outputs.extra["mask_logits"][:, 0] > 0).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()
         rows = zip(windows, masks, points, presences)
-        return [_to_sighting(*row, size) for row in rows]
+        sightings = (_to_sighting(*row, size) for row in rows)
+        return [found and self._doubt_if_small(frame, found) for found in sightings]
 
 
 class Follower:
@@ -159,35 +187,37 @@ class Follower:
 
     Args:
         observer: has the student.
-        last, num_lost: the state of an earlier follower: its last sighting, and the frames since.
+        history: that of an earlier follower, whose work this one resumes.
     """
 
-    def __init__(self, observer: Observer, last: Sighting | None = None, num_lost: int = 0) -> None:
+    def __init__(self, observer: Observer, history: History | None = None) -> None:
         self._observer = observer
-        self._last = last
-        self._num_lost = num_lost
+        self._history = history or History()
 
     def step(self, frame: Array) -> Sighting | None:
         """Return the subject in the next frame; None if it is absent."""
-        found = self._last and self._observer.look_after(frame, self._last)
-        # Soon after a sighting, what is in its place is likely to be the subject.
-        is_recent = self._num_lost <= MAX_SEARCH_INTERVAL
-        if not (found and (found.is_present if is_recent else found.is_sure)):
-            found = self._observer.search(frame) if self._is_search_due() else None
-            found = found if found and found.is_sure else None
-        self._last = found or self._last
-        self._num_lost = 0 if found else self._num_lost + 1
+        last, num_lost, num_unsure = self._history
+        found = last and self._observer.look_after(frame, last)
+        if not (found and found.is_sure):
+            # Soon after a sighting, what is in its place is likely to be the subject.
+            is_kept = found and found.is_present and num_lost <= MAX_SEARCH_INTERVAL
+            # Or it is something else, and the subject has come back in another place.
+            is_doubted = (num_unsure + 1) % MAX_SEARCH_INTERVAL == 0
+            is_due = is_doubted if is_kept else self._is_search_due()
+            searched = self._observer.search(frame) if is_due else None
+            found = searched if searched and searched.is_sure else found if is_kept else None
+        self._history = self._history.after(found)
         return found
 
     def find(self, image: Array) -> Sighting | None:
         """Return the subject in an image that need not follow the last one; it may be unsure."""
-        found = self._last and self._observer.look_after(image, self._last)
+        last = self._history.last
+        found = last and self._observer.look_after(image, last)
         if not (found and found.is_sure):
             candidates = filter(None, (found, self._observer.search(image)))
             found = max(candidates, key=lambda each: each.presence, default=None)
-        if not (found and found.is_present):
-            return None
-        self._last = found
+        found = found if found and found.is_present else None
+        self._history = self._history.after(found)
         return found
 
     def follow(self, frames: Iterable[Array]) -> Iterator[Sighting | None]:
@@ -207,8 +237,8 @@ class Follower:
         yield from [None] * len(skipped)
 
     def _is_search_due(self) -> bool:
-        is_power_of_two = self._num_lost.bit_count() <= 1
-        return is_power_of_two or self._num_lost % MAX_SEARCH_INTERVAL == 0
+        num_lost = self._history.num_lost
+        return num_lost.bit_count() <= 1 or num_lost % MAX_SEARCH_INTERVAL == 0
 
     def _follow_back(self, frames: Sequence[Array], last: Sighting) -> list[Sighting | None]:
         sightings: list[Sighting | None] = [None] * len(frames)
@@ -229,6 +259,13 @@ def _to_sighting(
         return None
     points[:, :2] = to_pixels(points[:, :2], fit_affine((0, 0), crop=window))
     return Sighting(window, mask, box, points, presence)
+
+
+def _is_settled(found: Sighting, fitting: Crop) -> bool:
+    """Return whether a sighting's window holds all of its mask, and is near the one that fits."""
+    is_cut = found.mask[[0, -1]].any() or found.mask[:, [0, -1]].any()
+    misfit = np.abs(np.subtract(_corners(fitting), _corners(found.window))).max()
+    return not is_cut and misfit <= MAX_MISFIT * found.window[2]
 
 
 def _keep_main_part(mask: Array) -> Array:

@@ -54,7 +54,7 @@ class Lessons:
         keyframes: in the order of time.
         max_step: frames between two of them that a subject can be followed through.
         get_segmenter: returns a ``VideoSegmenter``.
-        detect: returns the boxes of the subject's class in a keyframe.
+        detect: returns a detector's boxes in a keyframe.
 
     Attributes:
         course: what has been taught.
@@ -94,10 +94,31 @@ class Lessons:
         for span in chain(unsure, self._plan_spread(sure)):
             span = span[:count]
             found = sightings[span[0].number]
-            self._teach(span, _to_prompts(span[0], found, self._detect(span[0])), found)
+            if (box := self._choose_box(span[0], found)) is None:
+                span = span[:1]
+                self.course.asked.append(span[0].number)
+            else:
+                self._teach(span, _to_prompts(span[0], found, box), found)
             yield len(span)
             if not (count := count - len(span)):
                 return
+
+    def _choose_box(self, keyframe: Keyframe, found: Sighting) -> Box | None:
+        """Return the box with which a lesson begins; None if the sighting may be only a part.
+
+        A detector's box of the same subject goes first. With the student's own, whatever it has
+        wrongly masked, such as a bicycle beside a child, would be taught to it again.
+        """
+        left, top, width, height = own = _scale(found.box, 1 / _measure_scale(keyframe))
+        best = max(self._detect(keyframe), key=lambda box: measure_overlap(box, own), default=None)
+        if best is not None and is_same_subject(best, own):
+            return best
+        length = max(width, height)
+        smallest = min((each.share for each in self.course.examples), default=0)
+        if length < smallest * max(keyframe.size):
+            return None
+        margin = PROMPT_GROWTH * length
+        return left - margin, top - margin, width + 2 * margin, height + 2 * margin
 
     def _plan_unsure(self, sure: set[int], count: int) -> Iterator[list[Keyframe]]:
         """Yield spans that lead from a sure keyframe into others, up to ``count`` keyframes."""
@@ -150,18 +171,9 @@ class Lessons:
                 course.taught.append(number)
 
 
-def _to_prompts(keyframe: Keyframe, found: Sighting, detected: Sequence[Box]) -> list[Prompt]:
-    """Return the box of a sighting, and the point that lies deepest in its mask.
-
-    A detector's box of the same subject goes first. With the student's own, whatever it has wrongly
-    masked, such as a bicycle beside a child, would be taught to it again.
-    """
+def _to_prompts(keyframe: Keyframe, found: Sighting, box: Box) -> list[Prompt]:
+    """Return a box, and the point that lies deepest in the mask of a sighting."""
     to_frame = 1 / _measure_scale(keyframe)
-    left, top, width, height = own = _scale(found.box, to_frame)
-    margin = PROMPT_GROWTH * max(width, height)
-    grown = left - margin, top - margin, width + 2 * margin, height + 2 * margin
-    best = max(detected, key=lambda box: measure_overlap(box, own), default=grown)
-    box = best if is_same_subject(best, own) else grown
     depth = cv2.distanceTransform(np.pad(found.mask, 1).astype(np.uint8), cv2.DIST_L2, 3)
     row, column = np.unravel_index(depth[1:-1, 1:-1].argmax(), found.mask.shape)
     x, y, _ = window_affine(found.window, found.mask.shape) @ (column, row, 1)

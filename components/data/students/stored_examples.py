@@ -109,3 +109,15 @@ def _shows_crop(store: FrameStore, place: FrameId, frame: Array) -> bool:
         return False
     stored = fit_image(store.image(*place), THUMBNAIL_SIZE)[0]
     return bool(cv2.absdiff(crop, stored).mean() <= MAX_DIFFERENCE)
+
+
+def select_sure(store: FrameStore, places: Sequence[FrameId]) -> list[FrameId]:
+    """Return the places that have a mask of which their finder was sure, in the order of time."""
+    unsure = {clip: store.finding(clip).get("unsure", ()) for clip, _ in places}
+
+    def is_sure(clip: int, t: int) -> bool:
+        mask = store.subject_mask(clip, t, store.about["image_size"])
+        has_mask = mask is not None and mask.max() >= 0.5
+        return has_mask and not any(start <= t < stop for start, stop in unsure[clip])
+
+    return sorted(place for place in places if is_sure(*place))

@@ -125,7 +125,7 @@ class Views:
             view = np.dstack((self._draw_background(rng), np.zeros((self._size,) * 2, np.uint8)))
             return self._to_item(_degrade(view, rng), index, window, presence=0.0)
         pixels = self._decode(index)
-        side = window.side * MAX_WIDENING ** rng.uniform(-0.5, 1)
+        side = window.side * MAX_WIDENING ** rng.uniform(-1, 1)
         window = window._replace(center=rng.uniform(0, pixels.shape[1::-1]), side=side)
         view = self._cut(index, window)
         area = cv2.sumElems(view)[3] * (side / self._size) ** 2

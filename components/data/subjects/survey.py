@@ -64,12 +64,12 @@ class Survey:
         self._stability = stability
         self._sightings: dict[int, list[_Sighting]] = {}
 
-    def knows_subject(self, keyframes: Sequence[Keyframe]) -> bool:
-        """Return whether the detector is sure of one class for what moves, in most frames."""
+    def knows_subject(self, keyframes: Sequence[Keyframe], share: float = 0.5) -> bool:
+        """Return whether the detector is sure of one class for what moves, in over this share."""
         frames = [self._look(keyframe) for keyframe in sample_evenly(keyframes, NUM_FRAMES)]
         best = [rows[0].detection for rows in frames if rows and rows[0].is_clear]
         labels = [each.label for each in best if each.label_confidence >= SURE_CONFIDENCE]
-        return any(2 * labels.count(label) > len(frames) for label in labels)
+        return any(labels.count(label) > share * len(frames) for label in labels)
 
     def find_candidates(self, keyframes: Sequence[Keyframe]) -> list[Candidate]:
         """Return the subjects of a shot, the most prominent first."""
@@ -119,6 +119,10 @@ class Survey:
         """Return the boxes of the subjects of a class in a keyframe, the most prominent first."""
         rows = self._look(keyframe)
         return [row.detection.box for row in rows if row.is_sure and row.detection.label == label]
+
+    def find_all_boxes(self, keyframe: Keyframe) -> list[Box]:
+        """Return the boxes of all classes, between which the detector wavers for one animal."""
+        return [row.detection.box for row in self._look(keyframe)]
 
     def classify(self, views: Sequence[tuple[Keyframe, Box]]) -> str:
         """Return the class of a subject from its boxes in keyframes; the first sure one counts."""

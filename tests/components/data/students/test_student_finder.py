@@ -1,0 +1,203 @@
+"""The default finder on generated footage: its teachers know colours, and its student learns."""
+
+import contextlib
+import json
+import sqlite3
+
+import numpy as np
+import pytest
+
+import zoo
+from components.data.motion.windows import draw_mask
+from components.data.store.reader import FrameStore
+from components.data.students import rounds
+from components.data.students.following import Sighting
+from components.data.students.lessons import Lessons
+from components.data.subjects.find import find_subjects
+from components.data.subjects.footage import Footage
+from components.data.subjects.keyframes import read_chosen
+from components.data.subjects.selection import parse_selection
+from components.detectors import student as student_module
+from components.detectors.student import Student
+from components.detectors.tracked import Tracked
+from registry import load_config
+from registry.io.downloads import MissingWeightsError
+from tests.components.data.subjects.test_tracked import (
+    ColourSegmenter,
+    stand_ins,  # noqa: F401
+)
+from tests.support.tiny.students import FPS, SIZE, disc, draw, iou, save_clip, small_student
+
+pytestmark = pytest.mark.usefixtures("stand_ins")
+
+LENGTH = 60
+HIDDEN = range(24, 38)
+BOX = "12,42,37,37"
+
+
+def path(t):
+    """The animal walks, is gone for more than a second, and comes back elsewhere."""
+    return None if t in HIDDEN else (30 + t, 60) if t < HIDDEN.start else (250 - t, 40)
+
+
+@pytest.fixture(scope="module")
+def frames():
+    return draw(path, LENGTH, other=lambda t: (120, 90), pan=2)
+
+
+@pytest.fixture(scope="module")
+def options(tmp_path_factory):
+    file = tmp_path_factory.mktemp("student") / "round.json"
+    file.write_text(json.dumps(load_config("subject_student", small_student(1, 70))))
+    return {"min_seconds": 2, "config": str(file), "frames_per_round": 6, "max_rounds": 2}
+
+
+@pytest.fixture
+def asked(monkeypatch):
+    """The images that the segmenter has been given."""
+    images, follow = [], ColourSegmenter.follow
+    monkeypatch.setattr(ColourSegmenter, "follow", lambda *a: images.append(a[1]) or follow(*a))
+    return images
+
+
+def find(frames, finder, subject=None):
+    footage = Footage(lambda: frames, FPS, prompt=parse_selection(subject))
+    with contextlib.closing(footage):
+        return find_subjects(finder, footage)
+
+
+def notes(found):
+    return {note.code: note for note in found.notes}
+
+
+def read_masks(found):
+    masks = np.zeros((LENGTH, *SIZE[::-1]), bool)
+    for track in found.tracks:
+        for t, mask in zip(track.frames, track.masks):
+            masks[t] = mask is not None and draw_mask(mask, (0, 0, *SIZE), SIZE)
+    return masks
+
+
+def assert_on_the_animal(masks):
+    seen = [t for t in range(LENGTH) if path(t)]
+    assert min(iou(masks[t], disc(path(t))) for t in seen) > 0.7
+    assert not masks[HIDDEN].any()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("subject", [BOX, "dog"])
+def test_the_student_keeps_to_the_chosen_subject_after_its_return(frames, options, subject):
+    found = find(frames, Student(**options), subject)
+    assert found.finder == "detectors/student"
+    assert_on_the_animal(read_masks(found))
+    assert {track.label for track in found.tracks} == {"dog"}
+    assert notes(found)["student_taught"].values["count"] <= 9 + 6
+
+
+@pytest.mark.slow
+def test_a_longer_recording_costs_the_teacher_no_more_frames(frames, options, monkeypatch):
+    monkeypatch.setattr(student_module, "MAX_KEYFRAMES", 24)
+    visible = frames[: HIDDEN.start]
+    counts = []
+    for repeats in (2, 8):
+        found = find(repeats * (visible + visible[::-1]), Student(**options), BOX)
+        counts.append(notes(found)["student_taught"].values["count"])
+        assert sum(len(track.frames) for track in found.tracks) == 2 * repeats * len(visible)
+    assert counts == [9 + 6] * 2
+
+
+def test_a_short_recording_gets_the_answer_of_tracked(frames):
+    short = frames[:12]
+    found, expected = find(short, Student(), BOX), find(short, Tracked(), BOX)
+    assert (found.finder, found.notes) == ("detectors/tracked", expected.notes)
+    np.testing.assert_array_equal(read_masks(found), read_masks(expected))
+
+
+@pytest.mark.parametrize(
+    ("subject", "reason"), [("all", "only one subject"), (BOX, "cannot be downloaded")]
+)
+def test_the_fallback_is_announced(frames, subject, reason, monkeypatch, capsys):
+    def refuse(config):
+        raise MissingWeightsError("offline")
+
+    monkeypatch.setattr(rounds, "check_weights", refuse)
+    found = find(frames[:12], Student(min_seconds=0.5), subject)
+    assert found.finder == "detectors/tracked"
+    assert reason in notes(found)["student_unavailable"]
+    assert reason in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_student_that_learns_nothing_leaves_the_recording_to_tracked(frames, options, tmp_path):
+    file = tmp_path / "round.json"
+    file.write_text(json.dumps(load_config("subject_student", small_student(1, 1))))
+    found = find(frames[:30], Student(**{**options, "config": str(file)}), BOX)
+    assert found.finder == "detectors/tracked"
+    assert "unsure" in notes(found)["student_unavailable"]
+    assert iou(read_masks(found)[10], disc(path(10))) > 0.8
+
+
+def test_lessons_begin_where_the_student_is_sure_and_lead_where_it_is_not(frames):
+    def sighting(center, presence=1.0):
+        x, y = center
+        window = x - 24, y - 24, 48, 48
+        mask = disc(center)[y - 24 : y + 24, x - 24 : x + 24]
+        return Sighting(window, mask, (x - 18, y - 18, 37, 37), np.zeros((1, 3)), presence)
+
+    with contextlib.closing(Footage(lambda: frames[:24], FPS)) as footage:
+        keyframes = read_chosen(footage, range(24), ())
+    sightings = {t: sighting(path(t)) for t in range(12)}
+    sightings |= {t: sighting((120, 90), presence=0.5) for t in range(18, 24)}  # somebody else
+    segmenter = ColourSegmenter()
+    lessons = Lessons(keyframes, 1, lambda: segmenter, lambda keyframe: [])
+    assert sum(lessons.give(sightings, 8)) == 8
+    course = lessons.course
+    assert course.taught[:4] == [11, 12, 13, 14]
+    assert max(course.asked) == 14
+    for t, example in zip(course.taught, course.examples):
+        assert iou(example.decode()[..., 3] > 127, disc(path(t))) > 0.8
+
+
+@pytest.mark.slow
+def test_an_interrupted_prepare_keeps_its_lessons(frames, options, asked, tmp_path, monkeypatch):
+    clip = save_clip(tmp_path / "clip.mp4", frames)
+    finder = {"type": "detectors/student", **options}
+    run, trained = rounds._run, []
+
+    def stop_in_second_round(cfg, folder, device):
+        trained.append(folder.name)
+        if len(trained) == 2:
+            raise KeyboardInterrupt
+        run(cfg, folder, device)
+
+    monkeypatch.setattr(rounds, "_run", stop_in_second_round)
+    with pytest.raises(KeyboardInterrupt):
+        zoo.prepare(clip, tmp_path / "set", subject=BOX, finder=finder)
+    asked.clear()
+    data = zoo.prepare(clip, tmp_path / "set", subject=BOX, finder=finder)
+    assert not asked
+    assert trained == ["round_0", "round_1", "round_1"]
+    assert_on_the_animal(np.asarray(data.read_masks())[:, 0])
+    assert not (data.folder / ".unfinished").exists()
+
+
+@pytest.mark.parametrize(("release", "expected"), [("0.9.0", Tracked), (None, Student)])
+def test_an_existing_set_keeps_its_finder(frames, tmp_path, monkeypatch, release, expected):
+    first, second = (save_clip(tmp_path / f"{name}.mp4", frames[:8]) for name in "ab")
+    data = zoo.prepare(first, tmp_path / "set")
+    if release:
+        with (
+            contextlib.closing(sqlite3.connect(data.folder / "frames.sqlite")) as database,
+            database,
+        ):
+            database.execute("UPDATE about SET value = ? WHERE key = 'release'", [f'"{release}"'])
+    finders, search = [], Tracked.find
+
+    def find(self, footage):
+        finders.append(type(self))
+        return search(self, footage)
+
+    monkeypatch.setattr(Tracked, "find", find)
+    zoo.prepare([first, second], data)
+    assert finders == [expected]
+    assert FrameStore(data.folder).describe_finder() == {"finder": {"type": "detectors/tracked"}}

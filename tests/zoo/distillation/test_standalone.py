@@ -1,0 +1,185 @@
+"""Students from teachers of each kind, which see what they expect; and their way to the Hub."""
+
+import json
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.base_pipeline import BasePipeline
+from components.data.formats.detect_format import read_labels
+from components.data.store.reader import FrameStore
+from components.ops.grid import plane
+from registry.contract import Landmarks
+from registry.data.out_of_distribution import OodDetector
+from registry.errors import ConfigError
+from registry.findings import collect_findings
+from tests.support.tiny.discovery import BACKBONE
+from tests.support.tiny.students import (
+    EYE,
+    disc,
+    draw,
+    iou,
+    make_colour_student,
+    save_clip,
+    small_student,
+)
+from zoo.cli import main
+from zoo.distillation import distill as distill_module
+from zoo.distillation import standalone, teacher_points
+from zoo.distillation.teacher_points import write_teacher_points
+from zoo.models.model import Model
+from zoo.models.preprocess import Preprocess
+
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("short_summaries")]
+
+LENGTH = 40
+DISCOVERY = {
+    **small_student(3, 2),
+    "num_landmarks": 3,
+    "data.train.frame_dataset.encoder.encoder": BACKBONE,
+    "data.train.frame_dataset.encoder.features": 16,
+}
+
+
+def walk(t):
+    return 30 + 4 * t, 50 + t % 7
+
+
+def prepare(folder, frames):
+    (folder / "masks").mkdir()
+    for t in range(len(frames)):
+        cv2.imwrite(str(folder / f"masks/{t:05d}.png"), 255 * disc(walk(t)).astype(np.uint8))
+    clip = save_clip(folder / "clip.mp4", frames)
+    return clip, zoo.prepare(clip, folder / "set", masks=folder / "masks", size=64).folder
+
+
+@pytest.fixture(scope="module")
+def recording(tmp_path_factory):
+    frames = draw(walk, LENGTH, other=lambda t: (200 - 4 * t, 100))
+    return prepare(tmp_path_factory.mktemp("walk"), frames)
+
+
+class EyeFinder(BasePipeline):
+    """Finds the green eye, and keeps the share of each image that the animal fills."""
+
+    def __init__(self):
+        super().__init__()
+        self.unused = torch.nn.Parameter(torch.zeros(1))
+        self.shares = []
+
+    def find_landmarks(self, images):
+        red, green, blue = images.unbind(dim=1)
+        self.shares += (red > green + 0.3).float().mean(dim=(1, 2)).tolist()
+        prob = (30 * (green - red / 2 - blue / 2)).flatten(1).softmax(dim=1)
+        return Landmarks(xy=(prob @ plane(*red.shape[1:]).flatten(0, 1))[:, None])
+
+
+def make_teacher(crop_scale):
+    student = make_colour_student()
+    return Model.from_pipeline(
+        EyeFinder(),
+        entry=student.entry,
+        keypoints=student.keypoints,
+        preprocess=Preprocess(128),
+        ood_detector=OodDetector(0, {}, crop_scale),
+    )
+
+
+@pytest.mark.parametrize("crop_scale", [1.25, 2.5, None])
+def test_a_teacher_sees_few_frames_and_those_as_it_expects(
+    recording, tmp_path, crop_scale, monkeypatch
+):
+    monkeypatch.setattr(teacher_points, "MAX_FRAMES", 10)
+    teacher = make_teacher(crop_scale)
+    write_teacher_points(teacher, FrameStore(recording[1]), tmp_path / "points.csv")
+    area = np.pi / 4 / crop_scale**2 if crop_scale else disc(walk(0)).mean()
+    np.testing.assert_allclose(teacher.shares, [area] * 10, rtol=0.15)
+    labels = read_labels(tmp_path / "points.csv")
+    times = [int(name[-6:]) for name in labels.frames]
+    assert (times[0], times[-1]) == (0, LENGTH - 1)
+    np.testing.assert_allclose(labels.xy[:, 0], np.add([walk(t) for t in times], EYE), atol=1.5)
+
+
+@pytest.fixture(scope="module")
+def student(recording, tmp_path_factory):
+    """The run of a student that has learned from `EyeFinder`."""
+    out = tmp_path_factory.mktemp("student") / "run"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(distill_module, "load", lambda _: make_teacher(1.25))
+        patch.setattr(standalone, "describe_as_part", lambda *_: ({}, {}))
+        options = small_student(1, 250)
+        zoo.distill("teacher", recording[1], out, standalone=True, options=options)
+    return out
+
+
+def assert_follows(model, clip):
+    tracks = zoo.predict(model, clip)
+    errors = tracks.xy[:, 0, 0] - np.add([walk(t) for t in range(LENGTH)], EYE)
+    assert np.linalg.norm(errors, axis=1).max() < 3
+    assert min(iou(tracks.masks[t, 0], disc(walk(t))) for t in range(LENGTH)) > 0.75
+    return tracks
+
+
+def test_the_student_needs_no_teacher_and_no_finder(student, recording, tmp_path):
+    zoo.save(zoo.load(student), tmp_path / "package", name="eye", license="mit")
+    config = json.loads((tmp_path / "package/config.json").read_text())
+    assert config["architecture"]["type"] == "pipelines/student"
+    assert "--crop" not in (tmp_path / "package/README.md").read_text()
+    tracks = assert_follows(tmp_path / "package", recording[0])
+    words = ["predict", student, recording[0], "--masks", "--no-video", "--out", tmp_path / "out"]
+    assert main(list(map(str, words))) == 0
+    written = zoo.Tracks.load(tmp_path / "out/clip_landmarks.csv")
+    np.testing.assert_allclose(written.xy, tracks.xy, atol=0.01)
+    assert len(list((tmp_path / "out/clip_masks").glob("*.png"))) == LENGTH
+
+
+def test_the_student_does_not_take_the_other_animal(student):
+    with collect_findings() as findings:
+        tracks = zoo.predict(student, draw(lambda t: None, 5, other=walk), fps=12)
+    assert np.isnan(tracks.xy).all()
+    assert [finding.code for finding in findings] == ["subject_not_seen"]
+
+
+def test_a_student_is_adapted_from_its_own_weights(student, recording, tmp_path):
+    options = {"train.iterations": 2, "train.lr": 1e-5}
+    zoo.distill(student, recording[1], tmp_path, standalone=True, options=options)
+    assert_follows(tmp_path, recording[0])
+    with pytest.raises(ConfigError, match="was begun with standalone=True"):
+        zoo.distill(student, recording[1], tmp_path)
+
+
+def test_a_student_points_the_finder_at_its_subject(recording):
+    box, _, frame = standalone._choose_subject(make_colour_student(), recording[0], None).partition(
+        "@"
+    )
+    left, top, width, height = map(int, box.split(","))
+    np.testing.assert_allclose((left + width / 2, top + height / 2), walk(int(frame)), atol=1.5)
+
+
+def test_without_the_option_a_recording_is_cropped_for_its_teacher(student, recording, tmp_path):
+    teacher = zoo.load(student)
+    object.__setattr__(teacher.preprocess, "finder", {"type": "detectors/motion"})
+    zoo.save(teacher, tmp_path / "teacher", name="eye", license="mit")
+    clip = save_clip(tmp_path / "clip.mp4", draw(walk, LENGTH))
+    options = {"train.iterations": 1, "width": 4, "data.fit": None, "data.test": None}
+    job = zoo.distill(tmp_path / "teacher", clip, tmp_path / "run", options=options)
+    store = FrameStore(job.cfg["data"]["train"]["root"])
+    np.testing.assert_allclose(store.windows(0)[:, 2], 1.25 * 37, rtol=0.15)
+
+
+def test_discovery_teaches_a_student_also_without_the_recording(tmp_path):
+    clip, data = prepare(tmp_path, draw(walk, 12))
+    clip.unlink()
+    with collect_findings() as findings:
+        run = zoo.train("discovery_student", data, work_dir=tmp_path / "run", options=DISCOVERY)
+    assert "only_crops" in [finding.code for finding in findings]
+    assert len(zoo.load(run).keypoints["edges"]) == 2
+    assert "--crop" not in "".join(run.next_commands)
+
+
+def test_discovery_of_a_student_says_that_it_needs_masks(recording, tmp_path):
+    with pytest.raises(ConfigError, match="prepare video"):
+        zoo.train("discovery_student", recording[0], work_dir=tmp_path, options=DISCOVERY)
