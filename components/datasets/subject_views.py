@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 NEEDS_MASKS = (
     "a student learns from the masks of a prepared set, and these data have none. Make one with "
-    "`keypoint-zoo prepare video`, and give its folder."
+    "`keypoint-zoo prepare video`, and give its folder. Or train discovery_pose, which needs none."
 )
 
 

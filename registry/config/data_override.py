@@ -228,5 +228,6 @@ def _nest_dataset(method_dataset: Any, dataset: Any, key: str) -> Any:
     if key == "train" and dataset.get("type") != method_dataset.get("type"):
         dataset = dataset.get("frame_dataset", dataset)
     if "frame_dataset" in method_dataset and "frame_dataset" not in dataset:
-        return {**method_dataset, "frame_dataset": dataset}
+        inner = _nest_dataset(method_dataset["frame_dataset"], dataset, "frame_dataset")
+        return {**method_dataset, "frame_dataset": inner}
     return dataset

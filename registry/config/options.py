@@ -97,18 +97,25 @@ def expand_key(cfg: Mapping[str, Any], key: str) -> str:
     node = cfg.get("data", {}).get(name)
     if section != "data" or not isinstance(node, Mapping) or "type" not in node:
         return key
-    inner, outer_keys = node.get("frame_dataset"), _known_keys(node, f"data.{name}")
+    return _redirect(node, f"data.{name}", argument) or key
+
+
+def _redirect(node: Mapping[str, Any], path: str, argument: str) -> str | None:
+    """Return the key of an argument in the first dataset within ``node`` that has it, if any."""
+    inner, outer_keys = node.get("frame_dataset"), _known_keys(node, path)
     if (
         outer_keys is None
         or argument in outer_keys
         or not isinstance(inner, Mapping)
         or "type" not in inner
     ):
-        return key
+        return None
+    path += ".frame_dataset"
     argument = compat.translate_key(inner, argument)
-    inner_keys = _known_keys(inner, f"data.{name}.frame_dataset")
-    accepted = inner_keys is None or argument in inner_keys
-    return f"data.{name}.frame_dataset.{argument}" if accepted else key
+    inner_keys = _known_keys(inner, path)
+    if inner_keys is None or argument in inner_keys:
+        return f"{path}.{argument}"
+    return _redirect(inner, path, argument)
 
 
 def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:

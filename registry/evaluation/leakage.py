@@ -16,6 +16,7 @@ from registry.config.sections import parse_section
 from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.findings import Finding
+from registry.framing import unwrap_dataset
 
 THUMBNAIL_SIZE = 32  # pixels; side of the grey images that are compared
 MAX_PIECES = 32
@@ -124,10 +125,10 @@ class LeakageDetector:
             dataset = self.datasets(name)
         except (OSError, ValueError):
             return None
-        return None if getattr(_unwrap_dataset(dataset), "generated", False) else dataset
+        return None if getattr(unwrap_dataset(dataset), "generated", False) else dataset
 
     def _identities(self, name: str) -> set[str]:
-        dataset = _unwrap_dataset(self._get_real_dataset(name))
+        dataset = unwrap_dataset(self._get_real_dataset(name))
         return set(dataset.identities()) - {""} if hasattr(dataset, "identities") else set()
 
 
@@ -149,7 +150,7 @@ class FrameSample:
     @classmethod
     def from_dataset(cls, dataset: Any) -> FrameSample:
         """Sample a dataset; if it has clips, read single frames instead of pairs."""
-        sample, dataset = cls(None), _unwrap_dataset(dataset)
+        sample, dataset = cls(None), unwrap_dataset(dataset)
         if dataset is None:
             return sample
         # if frames are paired with themselves, the items are exactly what is trained on
@@ -228,11 +229,6 @@ class FrameSample:
             return 0
         distances = torch.cdist(torch.stack(self.poses), torch.stack(prior_poses), p=float("inf"))
         return int((distances.amin(dim=1) < POSE_TOLERANCE).sum())
-
-
-def _unwrap_dataset(dataset: Any) -> Any:
-    """Return the dataset that another one takes its frames from."""
-    return getattr(dataset, "frame_dataset", dataset)
 
 
 def _make_thumbnails(images: Tensor) -> Tensor:

@@ -18,6 +18,7 @@ import torch
 
 import zoo
 from components.data.media.video_writer import write_video
+from components.data.store.reader import FrameStore
 from components.encoders.pretrained import Pretrained
 from components.hooks import progress, summary
 from components.losses.redraw import Redraw
@@ -29,13 +30,14 @@ from registry.io import checkpoint
 from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
+from tests.components.data.subjects.test_tracked import install_stand_ins
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.runs import CONFIG, SHORTEST, read_losses, write_config
 from tests.support.simulated_gpu import Refused, SimulatedGpus, tensors
 from tests.support.simulated_gpu.machine import GPU_NAME
-from tests.support.tiny import flow
+from tests.support.tiny import flow, students
 from tests.support.tiny.discovery import BACKBONE, write_photographs
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk
@@ -399,6 +401,52 @@ def test_live_prediction_equals_that_of_a_cpu(gpus):
     record = gpus.run(live_points, "cuda:1", **STRICT)
     assert list(record.operations) == [1]
     np.testing.assert_allclose(record.result, live_points(None, "cpu"), atol=0.01)
+
+
+def student_points(patch, device):
+    """Return the points and the mask of a student that loses its subject, and finds it again."""
+    model = students.make_colour_student().to(device)
+    frames = students.draw([(40, 60), (44, 60), None, (200, 40)].__getitem__, 4)
+    tracks, live = zoo.predict(model, frames, fps=students.FPS), zoo.LivePredictor(model)
+    return tracks.xy, np.stack([live(frame).xy for frame in frames]), live.read_mask()
+
+
+@pytest.mark.promise("In a simulation")
+def test_a_student_predicts_as_on_a_cpu(gpus):
+    record = gpus.run(student_points, "cuda:1", **STRICT)
+    assert list(record.operations) == [1]
+    for actual, expected in zip(record.result, student_points(None, "cpu"), strict=True):
+        np.testing.assert_allclose(actual, expected, atol=0.01)
+
+
+def with_stand_in_teachers(patch, *args):
+    install_stand_ins(patch)
+    command(patch, *args)
+
+
+def test_a_finder_teaches_a_student_which_distill_adapts(gpus, tmp_path):
+    students.save_clip(tmp_path / "clip.mp4", students.draw(lambda t: (30 + t, 60), 30, pan=2))
+    config = tmp_path / "round.json"
+    config.write_text(json.dumps(load_config("subject_student", students.small_student(1, 70))))
+    finder = dict(type="detectors/student", min_seconds=1, config=str(config), max_rounds=1)
+    words = ["prepare", "video", "clip.mp4", "--subject", "12,42,37,37"]
+    on_second_gpu(gpus, tmp_path, *words, "--set", f"{finder=}", function=with_stand_in_teachers)
+    assert FrameStore(tmp_path / "data/video").finders == ["detectors/student"]
+
+    points = (f"clip/{t:06d},{30 + t},60\n" for t in range(30))
+    (tmp_path / "data/teacher.csv").write_text("file,center_x,center_y\n" + "".join(points))
+    options = students.small_student(1, 70) | {"num_landmarks": 1}
+    zoo.train(
+        "distilled_student",
+        work_dir=tmp_path / "teacher",
+        options=options
+        | {
+            "data.train.root": str(tmp_path / "data/video"),
+            "data.train.annotations": str(tmp_path / "data/teacher.csv"),
+        },
+    )
+    words = ["distill", "teacher", "data/video", "--standalone"]
+    on_second_gpu(gpus, tmp_path, *words, "--cfg-options", "train.iterations=1")
 
 
 def export_from_gpu(patch, file):

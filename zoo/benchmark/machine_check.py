@@ -36,6 +36,7 @@ CONFIG, MODEL = "keypointgan_puppets", "keypointgan-puppets"  # they need no dow
 # what the shipped configs and `fit` download from the Hub: repository -> revision
 BACKBONES = {
     "facebook/dinov2-small": "ed25f3a31f01632728cabb09d1542f84ab7b0056",
+    "timm/mobilenetv4_conv_small.e2400_r224_in1k": "331fb803779522b685cf942e15f914fb6741c1eb",
     "timm/resnet18.a1_in1k": None,
 }
 BACKBONE_FILE = "model.safetensors"

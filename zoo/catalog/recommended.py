@@ -4,7 +4,8 @@ from __future__ import annotations
 
 # The guides name no other configs.
 RECOMMENDED_CONFIGS = {
-    "discovery_pose": "Finds landmarks and a skeleton on the subject of any clip.",
+    "discovery_student": "Finds landmarks, a skeleton and a mask of a clip's subject, fast.",
+    "discovery_pose": "Finds them without a mask, also in photographs and on similar subjects.",
     "factorized_clip": "Also learns a mask and a background, and redraws the subject's pose.",
     "factorized_video": "Finds landmarks in clips, from random weights.",
     "factorized_photos": "Finds landmarks in photographs, from random weights.",
@@ -23,6 +24,7 @@ SUFFIXES = {
     "video, photos": "your own clips or photographs, with small networks",
     "frames": "your own clips or photographs, mostly with the features of DINOv2",
     "clip, subject": "one subject in your own clips, filmed with any camera or a still one",
+    "student": "one small network that also finds and masks its subject",
     "warp": "a variant that moves the picture's own pixels",
     "flow": "a variant with a loss on the optical flow",
 }

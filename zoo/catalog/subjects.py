@@ -38,7 +38,7 @@ def parse_subject(word: str) -> str:
     if word not in SUBJECT_OF_WORD:
         raise ValueError(
             f"no entry has the subject '{word}'. Give one of {', '.join(SYNONYMS)}. For any other "
-            "subject, train discovery_pose on a clip of it."
+            "subject, train discovery_student on a clip of it."
         )
     return SUBJECT_OF_WORD[word]
 

@@ -26,8 +26,8 @@ class _JoinValues(argparse.Action):
 
 FINDER_OPTION: dict[str, Any] = {
     "metavar": "NAME",
-    "help": "what finds the subject: tracked, auto (uses no labels), motion, features, sam2, or a "
-    "plugin's; default: tracked, or for a model the one that it records, or else auto",
+    "help": "what finds the subject: student, tracked, auto (uses no labels), motion, features, "
+    "sam2, or a plugin's; default: student, or for a model the one that it records, or else auto",
 }
 SUBJECT_OPTION: dict[str, Any] = {
     "action": _JoinValues,

@@ -11,10 +11,10 @@ as the teacher is adapted to them.
   keypoint-zoo distill work_dirs/discovery_pose photos --out work_dirs/small
   keypoint-zoo predict work_dirs/small clip.mp4 --out results
 
-Otherwise it trains the config distilled_frames, which takes crops if its teacher
-does. Images are rotated by up to 15 degrees; if the teacher follows a subject
-that faces any direction, add --cfg-options rotation=180. Repeat the command to
-resume after an interruption.
+Otherwise it trains the config distilled_frames, which takes crops if its
+teacher does. Images are rotated by up to 15 degrees; if the teacher follows a
+subject that faces any direction, add --cfg-options rotation=180. Repeat the
+command to resume after an interruption.
 
   keypoint-zoo distill named-rodent-v2 clip.mp4 --out work_dirs/adapted
 

@@ -97,7 +97,7 @@ def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
 
 def _format_configs() -> Iterator[str]:
     """Yield the config for each job, and what the names of configs mean."""
-    yield "Configs to start with, as in `keypoint-zoo train discovery_pose`:"
+    yield "Configs to start with, as in `keypoint-zoo train discovery_student`:"
     yield from _format_pairs(recommended.RECOMMENDED_CONFIGS.items())
     yield from ("", recommended.NAMING)
     yield from _format_pairs(recommended.SUFFIXES.items())

@@ -228,6 +228,7 @@ def _prepare_dataset(
 
 
 def _suggest_commands(prepared: PreparedSet) -> list[str]:
+    from components.data.store.reader import FrameStore
     from registry.config.options import format_option
     from registry.runtime import shell
 
@@ -237,11 +238,14 @@ def _suggest_commands(prepared: PreparedSet) -> list[str]:
         words = [str(prepared), "--out", f"work_dirs/{prepared.folder.name}"]
         return [f"next: keypoint-zoo fit {shell.join(words)}"]
     option = format_option("data.train.root", str(prepared))
+    store = FrameStore(prepared.folder)
+    follows_subject = store.crop_scale is not None and not store.finding(0).get("photographs")
+    config = "discovery_student" if follows_subject else "discovery_pose"
     return [
         "next, to track body parts that you name, label them in a few frames:",
         f"  keypoint-zoo annotate {shell.quote(str(prepared))} --points nose,tail_base",
         "or, to discover landmarks without labels (append rotation=180 for a top view):",
-        f"  keypoint-zoo train discovery_pose --cfg-options {option}",
+        f"  keypoint-zoo train {config} --cfg-options {option}",
     ]
 
 

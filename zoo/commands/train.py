@@ -2,7 +2,7 @@
 
 CONFIG is the name of a shipped config, a .py or .yaml file, or a run's
 config.json. Shipped configs are named METHOD_DATA: imm_puppets trains IMM on
-generated figures, and discovery_pose trains on your video.
+generated figures, and discovery_student trains on your video.
 `keypoint-zoo list` shows which one to start with. A recipe such as
 named_rodent_v2 trains its networks in folders beside the work dir, and joins
 them there.

@@ -44,6 +44,7 @@ NON_PAPER_DATA = (
     "gestures",
     "mafl",
     "discovery_pose",
+    "student",
     "photos",
     "bees",
     "mouse",

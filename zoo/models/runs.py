@@ -13,6 +13,7 @@ from typing import Any
 from registry.config.loader import load_config
 from registry.config.runner_keys import as_list
 from registry.errors import ConfigError
+from registry.framing import unwrap_node
 from registry.io import checkpoint, provenance
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import CHECKPOINTS
@@ -30,7 +31,7 @@ class Run:
     def entry(self) -> Entry:
         """Return an index entry that describes the run."""
         data = self.config.get("data", {}).get("train") or {}
-        dataset_type = data.get("frame_dataset", data).get("type", "")
+        dataset_type = unwrap_node(data).get("type", "")
         return Entry(
             name=self.checkpoint.resolve().parent.name,
             task="",

@@ -11,7 +11,7 @@ from typing import Any
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
-from registry.framing import CROP_KEY
+from registry.framing import CROP_KEY, unwrap_node
 from registry.io.folders import claim_file
 from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
@@ -152,8 +152,7 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
         return f"Trained on {data}" + (
             f" for {format_count(steps, 'iteration')}." if steps else "."
         )
-    data = cfg["data"]["train"]
-    data = data.get("frame_dataset", data)
+    data = unwrap_node(cfg["data"]["train"])
     root = f" ({data['root']})" if "root" in data else ""
     train = cfg["train"]
     init_configs = ", ".join(dict.fromkeys((train.get("init") or {}).values()))

@@ -143,7 +143,7 @@ def prepare(
         masks: a folder with your own masks, a PNG file for each frame.
         regions: a file that lists the regions in which to look, such as arenas.
         size: side of the stored images in pixels; 128 by default for recordings. 224, at which
-            ``discovery_pose`` reads them, gives sharper crops and masks.
+            DINOv2 reads them, gives sharper crops and masks.
         fit: how whole frames are made square: ``stretch``, ``pad`` or ``crop``.
         options: further arguments of the reader, such as ``{"crop_scale": 3}``.
         workers: further processes. A script then needs ``if __name__ == "__main__":``.
@@ -157,7 +157,7 @@ def prepare(
 
     Example:
         >>> data = zoo.prepare("clip.mp4")  # doctest: +SKIP
-        >>> run = zoo.train("discovery_pose", data)  # doctest: +SKIP
+        >>> run = zoo.train("discovery_student", data)  # doctest: +SKIP
     """
     inputs = _list_inputs(source, reader)
     folder = Path(out or f"data/{reader}")

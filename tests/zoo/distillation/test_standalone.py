@@ -12,6 +12,7 @@ from components.base_pipeline import BasePipeline
 from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
 from components.ops.grid import plane
+from registry.config.loader import load_config
 from registry.contract import Landmarks
 from registry.data.out_of_distribution import OodDetector
 from registry.errors import ConfigError
@@ -183,3 +184,15 @@ def test_discovery_teaches_a_student_also_without_the_recording(tmp_path):
 def test_discovery_of_a_student_says_that_it_needs_masks(recording, tmp_path):
     with pytest.raises(ConfigError, match="prepare video"):
         zoo.train("discovery_student", recording[0], work_dir=tmp_path, options=DISCOVERY)
+
+
+def test_options_and_data_files_reach_the_frames_of_a_student(tmp_path):
+    file = tmp_path / "mine.py"
+    file.write_text('data = dict(train=dict(type="datasets/frames", root="mine", image_size=128))')
+    for cfg in (
+        load_config("discovery_student", {"data.train.root": "mine"}),
+        load_config("discovery_student", data=file),
+    ):
+        tracks = cfg["data"]["train"]["frame_dataset"]
+        assert tracks["type"] == "datasets/point_tracks"
+        assert tracks["frame_dataset"]["root"] == "mine"

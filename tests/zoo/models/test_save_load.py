@@ -32,7 +32,7 @@ SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "for
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
-SAVED += ["finetuning", "flow_portraits", "discovery_pose"]
+SAVED += ["finetuning", "flow_portraits", "discovery_pose", "discovery_student"]
 
 
 def config(name):

@@ -74,13 +74,17 @@ class ColourSegmenter:
         return cv2.resize(np.where(pixels_of(image, self.colour), 9.0, -9.0), (64, 64))
 
 
-@pytest.fixture
-def stand_ins(monkeypatch):
+def install_stand_ins(monkeypatch):
     monkeypatch.setattr(Tracked, "_has_weights", True)
     monkeypatch.setattr(Tracked, "_detector", ColourDetector())
     segmenter = ColourSegmenter()
     monkeypatch.setattr(Tracked, "_get_segmenter", lambda *_: segmenter)
     monkeypatch.setattr(Features, "_backbone", ColourBackbone())
+
+
+@pytest.fixture
+def stand_ins(monkeypatch):
+    return install_stand_ins(monkeypatch)
 
 
 def find(frames, subject=None, finder=None):
