@@ -18,7 +18,9 @@ def opens_old_pickles(cls: Class) -> Class:
     return cls
 
 
-def _set_state(self: Any, state: dict[str, Any] | list[Any]) -> None:
+def _set_state(self: Any, state: dict[str, Any] | list[Any] | tuple[None, dict[str, Any]]) -> None:
+    if isinstance(state, tuple):  # of a class with slots that is not frozen
+        state = state[1]
     values = dict(state if isinstance(state, dict) else zip((f.name for f in fields(self)), state))
     for field in fields(self):
         if field.default_factory is not MISSING:

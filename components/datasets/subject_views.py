@@ -13,10 +13,12 @@ from components.data.students.stored_examples import read_examples, select_sure,
 from components.data.students.views import Views
 from registry.data.map_style import MapStyleDataset
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.optional_methods import call_optional
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS
+from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 
 if TYPE_CHECKING:
@@ -24,7 +26,14 @@ if TYPE_CHECKING:
 
 NEEDS_MASKS = (
     "a student learns from the masks of a prepared set, and these data have none. Make one with "
-    "`keypoint-zoo prepare video`, and give its folder. Or train discovery_pose, which needs none."
+    "`keypoint-zoo prepare video`, with --subject X,Y if that finds no subject, and give its "
+    "folder. Or train discovery_pose, which needs none."
+)
+ROUGH_MASKS = Finding(
+    "rough_masks",
+    "the masks show only what moves, and the student's will be no better. If the sheets lack a "
+    "part of the subject, prepare the recording again with --subject X,Y.",
+    "note",
 )
 
 
@@ -135,6 +144,9 @@ class SubjectViews(MapStyleDataset):
             ConfigError: none of the masks lies in its frame.
         """
         call_optional(self.frame_dataset, "prepare", "cache", cache)
+        clips = {clip for clip, _ in self._places}
+        if any(self._store.finding(clip).get("rough_masks") for clip in clips):
+            write_line(ROUGH_MASKS)
         points = {place: self._read_points(place) for place in self._places}
         examples = read_examples(self._store, points)
         if not examples:

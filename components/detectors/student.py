@@ -17,7 +17,7 @@ import numpy as np
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.keyframe_choice import sample_evenly, select_spans
 from components.data.students.stretches import find_unsure
-from components.data.subjects.find import DEFAULT_FINDER, STUDENT_FINDER
+from components.data.subjects.find import STUDENT_FINDER, TRACKED_FINDER
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_chosen
 from components.data.subjects.shot_search import ShotSearch
@@ -115,7 +115,7 @@ class Student(Tracked):
             ConfigError, ValueError: as for ``detectors/tracked``.
         """
         found = super().find(footage)
-        return replace(found, finder=found.finder or DEFAULT_FINDER)
+        return replace(found, finder=found.finder or TRACKED_FINDER)
 
     def _follow(self, footage: Footage, survey: Survey, static: Subjects | None) -> Subjects:
         is_short = footage.num_frames <= self.min_seconds * footage.fps

@@ -273,9 +273,6 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
         *describe_brief(search.masks, tracks),
         *describe_tracks(tracks, footage),
     ]
-    if search.rival_frames:
-        reason = f"there are several of its class in {format_frames(search.rival_frames)}"
-        notes.append(describe_unclear_choice(footage.selection, reason))
     # the detector's box is around one subject, but that of the cues may be around a group
     if any(track.label == UNKNOWN and track.candidate in search.candidates for track in tracks):
         notes += describe_pieces(tracks)
@@ -327,6 +324,9 @@ def describe_choice(
     if others := [shot[0].frame for shot in crowded[MAX_LISTED_SHOTS:]]:
         message = "there are also several subjects in {places}."
         findings.append(Finding("several_subjects", message, "note", places=format_frames(others)))
+    if search.rival_frames:
+        reason = f"there are several of its class in {format_frames(search.rival_frames)}"
+        findings.append(describe_unclear_choice(footage.selection, reason))
     return findings
 
 

@@ -33,11 +33,11 @@ from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
 from components.data.store.recordings import Outcome, Recordings
 from components.data.subjects.find import (
-    DEFAULT_FINDER,
     FILE_FINDER,
     LABEL_FREE_FINDER,
     MOTION_FINDER,
     STUDENT_FINDER,
+    TRACKED_FINDER,
     check_classes,
     find_subjects,
     finder_name,
@@ -192,7 +192,7 @@ class Video:
         if has_subject and self.regions is not None:
             raise ValueError("regions and a subject both say where to look. Leave out one.")
         for selection in (each for each in self._selections.values() if each.labels):
-            check_classes(self._finder or self._get_default_finder(DEFAULT_FINDER), selection)
+            check_classes(self._finder or self._get_default_finder(TRACKED_FINDER), selection)
         if self._finder is not None and finder_name(self._finder) == FILE_FINDER:
             cast(Any, self._finder).check_recordings(list(self._selections), self.regions)
 

@@ -137,6 +137,7 @@ def _answer_call() -> None:
     """Do what `measure_journey` asks of a fresh process."""
     task, folder, *arguments = json.load(sys.stdin)
     os.chdir(folder)
+    os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(folder) / "features")  # which is empty
     if task == "write":
         clip, minutes, file = arguments
         write_longer(Path(clip), minutes, Path(file))

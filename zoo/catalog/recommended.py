@@ -5,7 +5,6 @@ from __future__ import annotations
 # The guides name no other configs.
 RECOMMENDED_CONFIGS = {
     "discovery_student": "Finds landmarks, a skeleton and a mask of a clip's subject, fast.",
-    "discovery_pose": "Finds them without a mask, also in photographs and on similar subjects.",
     "factorized_clip": "Also learns a mask and a background, and redraws the subject's pose.",
     "factorized_video": "Finds landmarks in clips, from random weights.",
     "factorized_photos": "Finds landmarks in photographs, from random weights.",

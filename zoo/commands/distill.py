@@ -1,7 +1,7 @@
 """Distil a model into a fast network, or adapt it to a video.
 
-  keypoint-zoo distill named-person-v2 clip.mp4 --standalone --out work_dirs/fast
-  keypoint-zoo predict work_dirs/fast clip.mp4 --out results
+  keypoint-zoo distill named-person-v2 clip.mp4 --standalone --out work_dirs/my
+  keypoint-zoo predict work_dirs/my clip.mp4 --out results
 
 With --standalone, the result is a student: one small network that finds, masks
 and poses the subject of these recordings, and needs no other network. A student
@@ -12,9 +12,9 @@ as the teacher is adapted to them.
   keypoint-zoo predict work_dirs/small clip.mp4 --out results
 
 Otherwise it trains the config distilled_frames, which takes crops if its
-teacher does. Images are rotated by up to 15 degrees; if the teacher follows a
-subject that faces any direction, add --cfg-options rotation=180. Repeat the
-command to resume after an interruption.
+teacher does. Either way, images are rotated by up to 15 degrees; if the subject
+faces any direction, add --cfg-options rotation=180. Repeat the command to
+resume after an interruption.
 
   keypoint-zoo distill named-rodent-v2 clip.mp4 --out work_dirs/adapted
 

@@ -239,7 +239,8 @@ def _suggest_commands(prepared: PreparedSet) -> list[str]:
         return [f"next: keypoint-zoo fit {shell.join(words)}"]
     option = format_option("data.train.root", str(prepared))
     store = FrameStore(prepared.folder)
-    follows_subject = store.crop_scale is not None and not store.finding(0).get("photographs")
+    has_masks = any(store.subject_png(clip, 0) is not None for clip in range(len(store.lengths)))
+    follows_subject = has_masks and not store.finding(0).get("photographs")
     config = "discovery_student" if follows_subject else "discovery_pose"
     return [
         "next, to track body parts that you name, label them in a few frames:",

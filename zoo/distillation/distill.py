@@ -11,6 +11,7 @@ from typing import Any
 
 from components.data.landmark_cache import fingerprint
 from components.data.sources.find_clips import find_clips
+from components.data.store.database import STORE_FILE
 from components.data.store.reader import is_prepared
 from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
@@ -21,7 +22,7 @@ from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.framing import SCORED_SPLITS, summarize
 from registry.image_size import require_square
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from registry.io.folders import LeftOut, claim_folder
 from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import write_line
@@ -133,6 +134,7 @@ def distill(
                 shutil.rmtree(out / ADAPTATION_DIR)
                 cfg = _build_config(model, teacher, student_options)
         if crops and not (out / ADAPTATION_DIR).is_dir():
+            _keep_to_data(data, subject, out)
             with use_device(device):
                 _crop_as_teacher(model, data, out, subject)
         return _train(reconcile_with_run(cfg, out), out, device)
@@ -153,6 +155,20 @@ def _check_kind(out: Path, standalone: bool) -> None:
         raise ConfigError(f"'{out}' was begun {how} --standalone. Give another --out.")
 
 
+def _keep_to_data(data: Path, subject: str | None, out: Path) -> None:
+    """Raise ConfigError before other data can change the crops or the points that a folder has."""
+    if is_prepared(data):
+        files = [data / STORE_FILE]
+    else:
+        clips = find_clips(data, skipped=[], left_out=LeftOut(OSError))
+        files = [file for clip in clips for file in dict.fromkeys(clip.paths)]
+        files = [file for file in files if out.absolute() not in file.parents]
+    inputs = {"the data": provenance.digest_files(files), "--subject": subject}
+    if (out / CROPS_DIR).is_dir() or (out / POINTS_FILE).is_file():
+        provenance.check_unchanged(out, inputs, "Give another --out.")
+    provenance.write_record(out, "distill", inputs)
+
+
 def _distill_standalone(
     model: Model,
     ref: str | Path,
@@ -166,6 +182,7 @@ def _distill_standalone(
     cfg = build_standalone_config(model, ref, data, out, options, TEACHER_DIR)
     with claim_folder(out, owner="distill", reentrant=True):
         _save_teacher(model, out)
+        _keep_to_data(data, subject, out)
         with use_device(device):
             prepare_data(model.to(select_device()), data, out, subject)
         return _train(reconcile_with_run(cfg, out), out, device)

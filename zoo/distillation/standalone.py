@@ -8,7 +8,7 @@ from typing import Any
 
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.students.rounds import TRAINED_PARTS
-from components.data.subjects.find import DEFAULT_FINDER, STUDENT_FINDER
+from components.data.subjects.find import STUDENT_FINDER, TRACKED_FINDER
 from components.data.subjects.selection import add_learned
 from registry.config.loader import load_config
 from registry.errors import ConfigError
@@ -68,7 +68,7 @@ def prepare_data(model: Model, data: Path, out: Path, subject: str | None) -> No
     if not is_prepared(data):
         assert model.preprocess is not None
         finder = model.preprocess.choose_finder(None, subject)
-        is_default = finder and finder["type"] in (DEFAULT_FINDER, STUDENT_FINDER)
+        is_default = finder and finder["type"] in (TRACKED_FINDER, STUDENT_FINDER)
         subject = _choose_subject(model, data, subject)
         data = prepare(
             data, out / CROPS_DIR, subject=subject, finder=None if is_default else finder

@@ -65,7 +65,8 @@ class LivePredictor:
 
     Attributes:
         names: the K landmark names.
-        presence: for a student, the probability that the last frame has shown its subject.
+        presence: for a student, the probability that the last frame has shown its subject; 0 if
+            it has not seen that. None for other models, and before the first frame.
         zoom: how many times as large as in training the detector expects the animals; 1 unless
             ``example`` showed otherwise. It may be set.
 
@@ -80,6 +81,7 @@ class LivePredictor:
         ``xy[0, live.names.index("snout")]`` is x and y.
     """
 
+    presence: float | None = None
     _noun = ANIMAL  # for pickles of earlier releases
     _observer: Observer | None = None  # of a student, which needs none of the other stages
     _seen: tuple[Sighting | None, tuple[int, int]] | None = None  # and the size of that frame
@@ -135,11 +137,6 @@ class LivePredictor:
             write_line("the model does not see its subject in the example. Check it, and bgr.")
         self.reset()
 
-    @property
-    def presence(self) -> float | None:
-        """0 if a student has not seen its subject; None for other models, and before a frame."""
-        return None if self._seen is None else self._seen[0].presence if self._seen[0] else 0.0
-
     def read_mask(self) -> NDArray[np.bool_]:
         """Return a student's mask (H, W) of the last frame; it is empty without the subject.
 
@@ -157,6 +154,7 @@ class LivePredictor:
         with eval_mode(self._model):
             found = self._follower.step(frame.image)
         self._seen = found, (frame.image.shape[1], frame.image.shape[0])
+        self.presence = found.presence if found else 0.0
         points = np.full((1, len(self.names), 3), np.nan, np.float32)
         if found is not None:
             points[0] = to_points(found)
@@ -166,7 +164,8 @@ class LivePredictor:
     def reset(self) -> None:
         """Forget which animal has which row, and where it was, as before a new trial."""
         if self._observer is not None:
-            self._follower, self._seen = Follower(self._observer), None
+            self._follower = Follower(self._observer)
+            self._seen = self.presence = None
             return
         self._track = self._tracking.start()
         self._keep_present = OnlinePresence(self._chain.pose.model.predict_thresholds)

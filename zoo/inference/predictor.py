@@ -368,9 +368,9 @@ class Predictor:
         if (self.flow_interval or 1) > 1:
             reason = "--flow-interval is ignored, since this model is faster than the flow."
             report_ignored(recording.path, "--flow-interval", reason)
-        count, is_ordered = self.model.keypoints["count"], is_video or recording.is_numbered()
+        count = self.model.keypoints["count"]
         followed = follow_recording(
-            self._observer, recording, count, is_ordered, resume_files, self._resume_keys
+            self._observer, recording, count, is_video, resume_files, self._resume_keys
         )
         tracks = self._make_tracks(recording, name, followed.points)
         tracks = replace(

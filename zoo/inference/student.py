@@ -59,13 +59,13 @@ class Followed:
     Attributes:
         points: (T, N, K, 3) x and y in pixels, and the score times the presence; NaN if absent.
         presence: (T, N); 0 where it has not seen the subject, and NaN where it has not looked.
-        keys: (T, N) of the masks in the spool.
+        spool, keys: the masks, unless they are of crops, and their keys (T, N).
         num_looked: the frames that the last clip's pass has had.
     """
 
     points: Array
     presence: Array
-    spool: MaskSpool
+    spool: MaskSpool | None
     keys: Array
     num_looked: int
 
@@ -90,7 +90,7 @@ def follow_recording(
     regions: Sequence[Region | None] = [None]
     if recording.regions is not None and not recording.is_prepared:
         regions = recording.regions.regions
-    spool = MaskSpool()
+    spool = None if recording.is_prepared else MaskSpool()  # a set has its own masks
     points, states = [], []
     for clip in recording.clips:
         look = partial(_look, observer, recording, clip, regions, is_ordered)
@@ -137,7 +137,7 @@ def add_findings(
         problems.append("the recording has changed since it was prepared")
     problems += (f"the subject is uncertain: {doubt}" for doubt in recording.list_doubts())
     tracks = replace(tracks, doubtful=(*moments, *tracks.doubtful))
-    if recording.is_prepared or tracks.sizes is None:
+    if followed.spool is None or tracks.sizes is None:
         return tracks, problems
     masks = Masks(
         "the model",
@@ -193,7 +193,10 @@ def _look_at_crop(observer: Observer, crop: Frame) -> Sighting | None:
 
 
 def _gather(
-    rows: Iterable[Row], regions: Sequence[Region | None], num_landmarks: int, spool: MaskSpool
+    rows: Iterable[Row],
+    regions: Sequence[Region | None],
+    num_landmarks: int,
+    spool: MaskSpool | None,
 ) -> tuple[Array, Array]:
     """Return the points (T, N, K, 3), and presence and key (T, N, 2); the masks go to the spool."""
     points, states = array("f"), array("d")
@@ -206,7 +209,8 @@ def _gather(
                 states.extend((0, ABSENT))
                 continue
             left, top, width, height = found.window
-            key = spool.append(encode_mask(found.mask), (left + x, top + y, width, height))
+            window = left + x, top + y, width, height
+            key = ABSENT if spool is None else spool.append(encode_mask(found.mask), window)
             points.frombytes((to_points(found) + np.array([x, y, 0], np.float32)).tobytes())
             states.extend((found.presence, key))
     shape = -1, len(regions)

@@ -18,7 +18,7 @@ from components.data.store.database import open_database
 from components.data.store.reader import STORE_FILE, FrameStore
 from components.data.store.removal import keep_recordings, list_finished
 from components.data.store.repeat import digest_recording
-from components.data.subjects.find import DEFAULT_FINDER, LABEL_FREE_FINDER, finder_config
+from components.data.subjects.find import LABEL_FREE_FINDER, TRACKED_FINDER, finder_config
 from components.readers.video import Video
 from registry.findings import Finding
 from registry.io.atomic import atomic_write
@@ -106,7 +106,7 @@ def crop_recording(
     else:  # the reader names what it skips only while it is read
         report_skipped(path.absolute(), read)  # as the reader has got it
         names = ", ".join(store.finders)
-        if options.get("finder", {}).get("type") == DEFAULT_FINDER and DEFAULT_FINDER not in names:
+        if options.get("finder", {}).get("type") == TRACKED_FINDER and TRACKED_FINDER not in names:
             message = "'{folder}' has crops by {finder}. If it was made offline, delete it."
             write_line(Finding("other_finder", message, "note", folder=folder, finder=names))
     errors = dict(reader.left_out.errors)

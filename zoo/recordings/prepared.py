@@ -53,6 +53,7 @@ class PreparedRecording(Recording):
         self._rows: dict[int, Array] = {}  # by clip, the positions of its frames on the time axis
         self._length = 0  # of the time axis, once it is made
         self._cuts: list[PossibleIdSwitch] = []
+        self._lost: dict[tuple[int, range | None], Array] = {}  # by clip and part
         if stored := store.about.get("options", {}).get("regions"):
             self.regions = parse_regions(stored)
 
@@ -126,8 +127,10 @@ class PreparedRecording(Recording):
         is_sparse = finding.get("sparse_masks", finding.get("finder") == FILE_FINDER)
         if is_sparse or finding.get("rough_masks", True):
             return super().find_lost_frames(clip)
-        chosen = self._chosen(clip).tolist()
-        return np.flatnonzero([self.store.subject_png(clip, t) is None for t in chosen])
+        if (key := (clip, self.part)) not in self._lost:  # streamed masks are encoded for this
+            is_lost = [self.store.subject_png(clip, t) is None for t in self._chosen(clip).tolist()]
+            self._lost[key] = np.flatnonzero(is_lost)
+        return self._lost[key]
 
     def list_doubts(self) -> list[str]:
         """Return the finder's doubts about its clips."""

@@ -49,7 +49,7 @@ from components.data.store.database import (
     prepare_hint,
 )
 from components.data.store.subject_tables import decode_mask
-from components.data.subjects.find import DEFAULT_FINDER, FILE_FINDER, MOTION_FINDER, STUDENT_FINDER
+from components.data.subjects.find import FILE_FINDER, MOTION_FINDER, STUDENT_FINDER, TRACKED_FINDER
 from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
 from registry.runtime import shell
@@ -507,9 +507,9 @@ class FrameStore:
         chosen = self.about.get("options", {}).get("finder")
         if STUDENT_FINDER in names and not chosen:
             return {"finder": {"type": STUDENT_FINDER}}
-        if FILE_FINDER in names or (DEFAULT_FINDER in names and not chosen):
-            return {"finder": {"type": DEFAULT_FINDER}}  # the files are of no other recording
-        if names and chosen and (chosen.get("type") != DEFAULT_FINDER or DEFAULT_FINDER in names):
+        if FILE_FINDER in names or (TRACKED_FINDER in names and not chosen):
+            return {"finder": {"type": TRACKED_FINDER}}  # the files are of no other recording
+        if names and chosen and (chosen.get("type") != TRACKED_FINDER or TRACKED_FINDER in names):
             return {"finder": dict(chosen)}
         findings = list(filter(None, map(self.finding, range(len(self._clips)))))
         is_static = findings and not any(finding.get("camera_moves") for finding in findings)

@@ -40,7 +40,7 @@ from components.data.store.recordings import (
 from components.data.store.repeat import Comparison
 from components.data.store.searches import adopt_searches, record_search
 from components.data.store.subject_tables import read_crops, read_finders
-from components.data.subjects.find import DEFAULT_FINDER, LABEL_FREE_FINDER, STUDENT_FINDER
+from components.data.subjects.find import LABEL_FREE_FINDER, STUDENT_FINDER, TRACKED_FINDER
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
@@ -55,7 +55,7 @@ from registry.runtime.workers import map_ahead, open_pool
 
 SPOOL_DIR = ".spool"
 WORK_DIR = ".unfinished"  # of the finders; unlike the spool, it outlives an interruption
-FORMER_FINDERS = {None: LABEL_FREE_FINDER, "0.9.0": DEFAULT_FINDER}  # the default, by release
+FORMER_FINDERS = {None: LABEL_FREE_FINDER, "0.9.0": TRACKED_FINDER}  # the default, by release
 PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
 CLIPS_PER_TRANSACTION = 32  # an interruption loses at most this many clips
 

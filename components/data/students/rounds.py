@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+import torch
 from torch import distributed as dist
 
 from components.data.students.examples import load_examples, save_examples
@@ -20,9 +21,11 @@ from components.data.students.lessons import Course, Lessons
 from registry.build import build_model
 from registry.config.input_size import get_image_size
 from registry.config.loader import load_config
+from registry.errors import ConfigError
 from registry.image_size import require_square
 from registry.io import checkpoint
 from registry.io.atomic import write_json
+from registry.io.downloads import MissingWeightsError
 from registry.runtime.allocator import stop_keeping_memory
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar
@@ -35,8 +38,13 @@ TRAINED_PARTS = ("encoder", "subject_head")
 
 def check_weights(config: str) -> None:
     """Raise MissingWeightsError now, and not after the first lesson, if a backbone is missing."""
-    with checkpoint.keep_rng_state():
-        build_model(load_config(config))
+    try:
+        with checkpoint.keep_rng_state():
+            build_model(load_config(config))
+    except ConfigError as error:
+        if isinstance(error.__cause__, MissingWeightsError):
+            raise error.__cause__ from None
+        raise
 
 
 def teach_student(
@@ -87,6 +95,8 @@ def _give_lessons(lessons: Lessons, observer: Observer, count: int, name: str) -
             progress.update(length)
 
 
+@torch.inference_mode(False)  # the caller may only want to predict
+@torch.enable_grad()
 def _train(cfg: Mapping[str, Any], folder: Path) -> Observer:
     file = folder / "last.pth"
     if not file.is_file() or checkpoint.load(file)["iteration"] < cfg["train"]["iterations"]:

@@ -88,8 +88,7 @@ class ShotSearch:
                 self._search_gaps(subject, keyframes, partial(self._survey.find_again, label=label))
             else:
                 self._search_gaps(subject, keyframes, partial(self._find_any, label))
-            if selection.learned_choice and not selection:
-                self._note_rivals(keyframes, label)
+            self._note_rivals(keyframes, label)
 
     def choose_start(self, keyframes: Sequence[Keyframe]) -> Candidate | None:
         """Return the one subject that the selection means in a shot, without following it."""
@@ -97,6 +96,7 @@ class ShotSearch:
         self.candidates += candidates
         for subject, candidate in self._choose(keyframes, candidates).items():
             self.taken[subject].append(candidate)
+            self._note_rivals(keyframes, candidate.label)
             return candidate
         return None
 
@@ -153,6 +153,9 @@ class ShotSearch:
         return next(filter(None, found), None)
 
     def _note_rivals(self, keyframes: Sequence[Keyframe], label: str) -> None:
+        selection = self._footage.selection
+        if selection or not selection.learned_choice:
+            return
         for keyframe in sample_evenly(keyframes, NUM_FRAMES):
             if len(self._survey.find_boxes(keyframe, label)) > 1:
                 self.rival_frames.append(keyframe.number)

@@ -152,6 +152,22 @@ def test_a_student_is_adapted_from_its_own_weights(student, recording, tmp_path)
         zoo.distill(student, recording[1], tmp_path)
 
 
+def test_other_data_are_refused_before_they_change_a_run(student, recording, tmp_path, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    _, other = prepare(tmp_path, draw(walk, 12))
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
+        patch.setattr(distill_module, "_train", interrupt)
+        zoo.distill(student, recording[1], tmp_path / "run", standalone=True)
+    for data in (other, tmp_path / "clip.mp4"):
+        with pytest.raises(ConfigError, match="the data has changed"):
+            zoo.distill(student, data, tmp_path / "run", standalone=True)
+    assert not (tmp_path / "run/crops").exists()
+    options = {"train.iterations": 1}
+    zoo.distill(student, recording[1], tmp_path / "run", standalone=True, options=options)
+
+
 def test_a_student_points_the_finder_at_its_subject(recording):
     box, _, frame = standalone._choose_subject(make_colour_student(), recording[0], None).partition(
         "@"

@@ -6,6 +6,7 @@ import pickle
 import numpy as np
 import pytest
 import torch
+from PIL import Image
 
 import zoo
 from components.data.students.following import Observer
@@ -106,6 +107,15 @@ def test_unrelated_images_are_each_searched(model):
     assert_on_eye(tracks.xy[:, 0], places.__getitem__, [0, 1, 3])
     assert np.isnan(tracks.xy[2]).all()
     assert tracks.masks[3].shape == (1, 100, 160)
+
+
+def test_numbered_photographs_are_no_video(model, tmp_path):
+    def place(t):
+        return {0: (30, 30), 4: (210, 90), 7: (120, 60)}.get(t)
+
+    for t, image in enumerate(draw(place, 10)):
+        Image.fromarray(image).save(tmp_path / f"IMG_{t:04d}.png")
+    assert_on_eye(predict(model, tmp_path)[0].xy[:, 0], place, [0, 4, 7])
 
 
 def test_a_part_keeps_the_numbers_of_its_frames(model, tmp_path):

@@ -2,10 +2,12 @@
 
 import contextlib
 import json
+import pickle
 import sqlite3
 
 import numpy as np
 import pytest
+import torch
 
 import zoo
 from components.data.motion.windows import draw_mask
@@ -16,12 +18,12 @@ from components.data.students.lessons import Lessons
 from components.data.subjects.find import find_subjects
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import read_chosen
-from components.data.subjects.selection import parse_selection
+from components.data.subjects.selection import add_learned, parse_selection
 from components.detectors import student as student_module
 from components.detectors.student import Student
 from components.detectors.tracked import Tracked
 from registry import load_config
-from registry.io.downloads import MissingWeightsError
+from tests.components.data.subjects.test_chosen_subject import TWINS, scene
 from tests.components.data.subjects.test_tracked import (
     ColourSegmenter,
     stand_ins,  # noqa: F401
@@ -95,6 +97,23 @@ def test_the_student_keeps_to_the_chosen_subject_after_its_return(frames, option
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("mode", [torch.no_grad, torch.inference_mode])
+def test_a_caller_that_only_predicts_gets_a_student_too(frames, options, mode):
+    with mode():
+        found = find(frames[:30], Student(**{**options, "max_rounds": 1}), BOX)
+    assert found.finder == "detectors/student"
+
+
+@pytest.mark.slow
+def test_a_learned_subject_that_has_a_twin_is_doubted(options):
+    frames = scene(*TWINS)
+    finder = Student(**{**options, "max_rounds": 1, "min_seconds": 0.1})
+    found = find(frames, finder, add_learned(None, ["dog"], "2"))
+    assert found.finder == "detectors/student"
+    assert "unclear_subject" in notes(found)
+
+
+@pytest.mark.slow
 def test_a_longer_recording_costs_the_teacher_no_more_frames(frames, options, monkeypatch):
     monkeypatch.setattr(student_module, "MAX_KEYFRAMES", 24)
     visible = frames[: HIDDEN.start]
@@ -116,11 +135,9 @@ def test_a_short_recording_gets_the_answer_of_tracked(frames):
 @pytest.mark.parametrize(
     ("subject", "reason"), [("all", "only one subject"), (BOX, "cannot be downloaded")]
 )
-def test_the_fallback_is_announced(frames, subject, reason, monkeypatch, capsys):
-    def refuse(config):
-        raise MissingWeightsError("offline")
-
-    monkeypatch.setattr(rounds, "check_weights", refuse)
+def test_the_fallback_is_announced(frames, subject, reason, monkeypatch, capsys, tmp_path):
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path))
     found = find(frames[:12], Student(min_seconds=0.5), subject)
     assert found.finder == "detectors/tracked"
     assert reason in notes(found)["student_unavailable"]
@@ -201,3 +218,10 @@ def test_an_existing_set_keeps_its_finder(frames, tmp_path, monkeypatch, release
     zoo.prepare([first, second], data)
     assert finders == [expected]
     assert FrameStore(data.folder).describe_finder() == {"finder": {"type": "detectors/tracked"}}
+
+
+def test_a_keyframe_survives_pickling(frames):
+    with contextlib.closing(Footage(lambda: frames[:3], FPS)) as footage:
+        [keyframe] = read_chosen(footage, {2}, with_motion=())
+    copy = pickle.loads(pickle.dumps(keyframe))
+    assert (copy.number, copy.size) == (2, SIZE)
