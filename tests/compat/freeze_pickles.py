@@ -22,6 +22,7 @@ RESULTS = {
         *("PreprocessedImages", "PushResult", "SuspectLabel", "Tracks", "VerifyResult"),
         *("Encoding", "Landmarks", "Layers", "Motion", "Outputs", "PredictThresholds"),
         *("Camera", "Prompt", "Subjects", "SubjectTrack"),
+        *("Candidate", "CompareResult", "Masks", "PreparedSet", "TrainResult"),
     )
 } | {
     "PossibleIdSwitch": ("PossibleIdSwitch", "DoubtfulMoment"),
@@ -34,7 +35,9 @@ MODULES = (
     *("zoo.inference.animate", "zoo.fewshot.fit", "zoo.fewshot.report", "zoo.fewshot.schedule"),
     *("zoo.models.export", "zoo.models.info", "zoo.models.pull", "zoo.models.verify"),
     *("zoo.models.preprocess", "zoo.hub.upload", "zoo.catalog.model_refs", "zoo.catalog.entry"),
-    *("registry.thresholds", "registry.subjects"),
+    *("registry.thresholds", "registry.subjects", "zoo.results.masks", "zoo.training.compare"),
+    *("zoo.training.prepare", "zoo.training.train", "zoo.fewshot.evaluation.report"),
+    "zoo.fewshot.planning.schedule",
 )
 
 

@@ -76,6 +76,7 @@ RUNS = {
     "0.6.0": {"fomm": FOMM_RUN},
     "0.7.0": {"fomm": FOMM_RUN, "oblong": OBLONG, "low_precision": LOW_PRECISION},
     "0.8.0": {"fomm": FOMM_RUN},
+    "0.9.0": {"fomm": FOMM_RUN},
 }
 SMALL_FIT = ["image_size=32", "width=4", "train.amp=false", "train.iterations=100"]
 # version -> the options of its fit
@@ -86,8 +87,10 @@ FITS = {
     "0.6.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
     "0.7.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
     "0.8.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
+    "0.9.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
 }
-FRAMED_VERSIONS = ("0.8.0",)  # their runs record how frames were made, and their sets hold masks
+# Their runs record how frames were made, and their sets hold masks.
+FRAMED_VERSIONS = ("0.8.0", "0.9.0")
 # run -> its training set
 FRAMED_RUNS = {
     "region": {"root": "frames", "crop": (16, 8, 80, 48), "fit": "pad"},
@@ -204,7 +207,7 @@ def store_fit(checkout, version, out):
     run_command(checkout, "predict", "fitted", "frames", "--out", "results", "--individuals", 2)
     points = tracked_points("fitted")
     # Logs name the machine, and figures would double the size.
-    for pattern in ("*log*", "training.png", "keypoints.png", "*.gif", "panels/*"):
+    for pattern in ("*log*", "events.*", "training.png", "keypoints.png", "*.gif", "panels/*"):
         for file in list(Path("fitted").rglob(pattern)):
             file.unlink()
     shutil.make_archive(str(out / "fit"), "zip", ".")
@@ -253,8 +256,9 @@ def store_framed_runs(checkout, out):
         train({**TINY_DETECTOR, "data": {"train": dataset}}, run)
         run_command(checkout, "publish", run, "--license", "apache-2.0", "--hardware", "a CPU")
         expected[run] = framed_points(run, run)
-        for file in [*Path(run).glob("*log*"), *Path(run).glob("*.png")]:
-            file.unlink()
+        for pattern in ("*log*", "tensorboard/events.*", "*.png"):
+            for file in list(Path(run).glob(pattern)):
+                file.unlink()
     shutil.make_archive(str(out / "framed"), "zip", ".")
     os.chdir("..")
     return expected

@@ -22,6 +22,8 @@ NEVER_PICKLED = {
     "components.data.media.decoder:VideoDecoder": "it holds an open file",
     "components.data.motion.cuts:CutDetector": "it exists only while a recording is read",
     "components.data.subjects.footage:Footage": "it holds a temporary file",
+    "components.data.subjects.shot_search:ShotSearch": "it holds a Footage",
+    "components.data.subjects.survey:_Sighting": "it exists only while a recording is searched",
     "components.layers.networks.int8_unet:Int8UNet": "its packed weights cannot be pickled",
     "components.layers.pretrained.low_precision:LastConversion": "it is pickled without its state",
     "components.pipelines.portrait:_ClipDriver": PER_CLIP,

@@ -10,8 +10,10 @@ import pytest
 from tests.support.paths import ROOT
 from tests.support.tiny.tracks import make_tracks
 
+VERSIONS = ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]
 
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"])
+
+@pytest.mark.parametrize("version", VERSIONS)
 def test_stored_fields_keep_their_values_and_later_ones_have_their_defaults(version):
     stored = pickle.loads((ROOT / f"tests/compat/pickles/{version}.pickle").read_bytes())
     assert len(stored) >= 22

@@ -184,6 +184,8 @@ def assert_weights(module, expected, leave_out=()):
         ("0.7.0", "shifted"),
         ("0.8.0", "grouped"),
         ("0.8.0", "perceptual"),
+        ("0.9.0", "grouped"),
+        ("0.9.0", "perceptual"),
     ],
 )
 def test_a_stored_run_goes_on_as_in_its_release(configs, version, name):

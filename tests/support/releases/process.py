@@ -15,6 +15,7 @@ from tests.support.paths import ROOT
 COMMITS = {  # a clone or a fork may lack the tags
     "0.7.0": "eeee1dbcec6f568e380630a0e9f9bb3c5ea8dc6e",
     "0.8.0": "ba4ca00546f5b511b8a95acc20516b4aa2f0152e",
+    "0.9.0": "46659239a454085dcd0c2c4b72f21d267f2395e3",
 }
 THIS_TREE = str(ROOT)
 LATER_RELEASE = os.environ.get("LATER_RELEASE", THIS_TREE)
