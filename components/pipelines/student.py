@@ -58,6 +58,7 @@ class Student(BasePipeline):
 
     Attributes:
         window_scale: side of its window, in lengths of the subject.
+        area_scale: the least side of its window, in square roots of the subject's area.
         smallest_window: that of a small subject in training, as a share of the frame's longer
             side; 0 if unknown. A search goes down to it, and what is far smaller is doubted.
         usual_score: the running mean of its landmarks' scores in training. A lower one lowers the
@@ -72,6 +73,7 @@ class Student(BasePipeline):
 
     adjacency: Tensor
     window_scale: Tensor
+    area_scale: Tensor
     smallest_window: Tensor
     usual_score: Tensor
 
@@ -83,6 +85,7 @@ class Student(BasePipeline):
         self.subject_head = nn.Conv2d(feature_channels, MASK_UPSAMPLING**2 + 1, 3, padding=1)
         self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
         self.register_buffer("window_scale", torch.tensor(DEFAULT_CROP_SCALE))
+        self.register_buffer("area_scale", torch.tensor(0.0))
         self.register_buffer("smallest_window", torch.tensor(0.0))
         self.register_buffer("usual_score", torch.tensor(1.0))
         self.infers = frozenset(nested("landmarks", bottleneck))
@@ -143,7 +146,10 @@ class Student(BasePipeline):
                 self.adjacency[tuple(limb)] = 1
         scale = getattr(dataset, "crop_scale", None) or DEFAULT_CROP_SCALE
         self.window_scale.fill_(scale)
-        if shares := [each.share for each in getattr(dataset, "examples", ()) if each.share]:
+        if examples := getattr(dataset, "examples", ()):
+            slenderness = [each.measure_slenderness() for each in examples]
+            self.area_scale.fill_(scale * np.median(slenderness))
+        if shares := [each.share for each in examples if each.share]:
             self.smallest_window.fill_(scale * np.percentile(shares, SMALL_PERCENTILE))
         return super().prepare(dataset, cache)
 

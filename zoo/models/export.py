@@ -167,7 +167,7 @@ def export(
             **({"preprocess": framing} if framing else {}),
             "range": [0, 1],
             "takes_crops": takes_crops,
-            **({"window_scale": float(model.window_scale)} if isinstance(model, Student) else {}),
+            **(_describe_window(model) if isinstance(model, Student) else {}),
             "keypoints": getattr(model, "keypoints", None),
         }
         batches = _make_test_batches(net.inputs, test_images, generator)
@@ -396,3 +396,7 @@ def _read_onnx(file: Path) -> Any:
         return [torch.from_numpy(array) for array in session.run(None, arrays)]
 
     return run
+
+
+def _describe_window(student: Student) -> dict[str, float]:
+    return {"window_scale": float(student.window_scale), "area_scale": float(student.area_scale)}

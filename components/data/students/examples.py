@@ -41,6 +41,11 @@ class Example:
     points: Array
     share: float
 
+    def measure_slenderness(self) -> float:
+        """Return the subject's length over the square root of its area."""
+        area = cv2.imdecode(self.png, cv2.IMREAD_GRAYSCALE).sum() / WHITE
+        return float(max(self.box[2:]) / np.sqrt(area))
+
     def decode(self) -> Array:
         """Return the image (h, w, 4) uint8: RGB, and the mask from 0 to 255."""
         image = cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR)

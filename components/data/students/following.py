@@ -95,6 +95,7 @@ class Observer:
     def __init__(self, student: Any, size: int) -> None:
         self._size = size
         self._window_scale = float(student.window_scale)
+        self._area_scale = float(student.area_scale)
         self._smallest_window = float(student.smallest_window)
         self._student = student
         self._compute_maps = student.compute_maps
@@ -111,7 +112,7 @@ class Observer:
         for _ in range(MAX_FURTHER_LOOKS):
             if found is None:
                 break
-            fitting = self._fit_window(frame, found.box)
+            fitting = self._fit_window(frame, found)
             if _is_settled(found, fitting) or (closer := self.look(frame, fitting)) is None:
                 break
             found = closer
@@ -119,7 +120,7 @@ class Observer:
 
     def look_after(self, frame: Array, last: Sighting) -> Sighting | None:
         """Look closely at where the subject was in a neighbouring frame."""
-        return self.look_closely(frame, self._fit_window(frame, last.box, last.window[2]))
+        return self.look_closely(frame, self._fit_window(frame, last, last.window[2]))
 
     def search(self, frame: Array) -> Sighting | None:
         """Return the likeliest sighting in a whole frame, however unsure it is."""
@@ -128,16 +129,22 @@ class Observer:
         while batch := list(islice(windows, SEARCH_BATCH_SIZE)):
             hints += filter(None, self._look_at_all(frame, batch))
         hints.sort(key=lambda hint: -hint.presence)
-        places = (self._fit_window(frame, hint.box) for hint in hints[:NUM_SEARCH_CANDIDATES])
+        places = (self._fit_window(frame, hint) for hint in hints[:NUM_SEARCH_CANDIDATES])
         sightings = filter(None, (self.look_closely(frame, place) for place in places))
         return max(sightings, key=lambda each: each.presence, default=None)
 
-    def _fit_window(self, frame: Array, box: Box, earlier_side: float | None = None) -> Crop:
+    def _fit_window(self, frame: Array, found: Sighting, earlier_side: float | None = None) -> Crop:
         """Return the window around a subject's box; its side moves slowly from an earlier one."""
-        side = max(self._window_scale * max(box[2:]), self._get_least_side(frame), MIN_SIDE)
+        side = max(self._measure_side(found), self._get_least_side(frame), MIN_SIDE)
         if earlier_side is not None:
             side = SIDE_INERTIA * earlier_side + (1 - SIDE_INERTIA) * side
-        return window_around(box_centers(box).tolist(), (side, side))
+        return window_around(box_centers(found.box).tolist(), (side, side))
+
+    def _measure_side(self, found: Sighting) -> float:
+        """Return the side in pixels of the window in which the student has learned such a mask."""
+        # By the length alone, a lost tail would shrink the window, which would lose more of it.
+        root_of_area = found.window[2] * math.sqrt(found.mask.mean())
+        return max(self._window_scale * max(found.box[2:]), self._area_scale * root_of_area)
 
     def _get_least_side(self, frame: Array) -> float:
         """Return the side in pixels below which the student has not been taught its subject."""
@@ -146,7 +153,7 @@ class Observer:
         )
 
     def _doubt_if_small(self, frame: Array, found: Sighting) -> Sighting:
-        side = self._window_scale * max(found.box[2:])
+        side = self._measure_side(found)
         share = side / max(side, self._get_least_side(frame))
         return found._replace(presence=found.presence * share**2)
 

@@ -79,7 +79,9 @@ class Views:
     ) -> None:
         self.examples = examples
         self._size = size
-        self._crop_scale = crop_scale
+        # As in following, a subject that is stouter than usual gets a window by its area.
+        slenderness = np.array([each.measure_slenderness() for each in examples])
+        self._scales = crop_scale * np.maximum(np.median(slenderness) / slenderness, 1)
         self._rotation = np.radians(rotation)
         self._mirror = mirror
         self._cache: dict[int, Array] = {}
@@ -135,7 +137,7 @@ class Views:
 
     def _around_subject(self, index: int) -> _Window:
         box = self.examples[index].box
-        return _Window(box_centers(box) - 0.5, self._crop_scale * max(box[2:]))
+        return _Window(box_centers(box) - 0.5, self._scales[index] * max(box[2:]))
 
     def _jitter(self, window: _Window, rng: np.random.Generator) -> _Window:
         side = window.side * np.exp(rng.normal(0, SCALE_DEVIATION))

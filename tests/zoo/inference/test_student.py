@@ -99,6 +99,14 @@ def test_a_speck_in_the_colours_of_the_subject_is_not_taken_for_it(model):
     assert Observer(model, 64).look(frame, (97, 37, 46, 46)).is_sure
 
 
+def test_a_window_does_not_shrink_below_what_the_area_asks_for():
+    student = make_colour_student()
+    student.area_scale.fill_(2.5)
+    [frame] = draw(lambda t: (120, 60), 1)
+    side = Observer(student, 64).search(frame).window[2]
+    assert side == pytest.approx(2.5 * disc((120, 60)).sum() ** 0.5, rel=0.1)
+
+
 def test_unrelated_images_are_each_searched(model):
     places = [(30, 30), (210, 90), None, (120, 60)]
     images = draw(places.__getitem__, 4)
