@@ -3,7 +3,7 @@
     python tools/docs/measure_davis.py DAVIS BADJA [--tasks ...] [--clips ...] [--record]
 
 DAVIS is the unpacked DAVIS 2016, and BADJA a clone of github.com/benjiebob/BADJA. Each clip becomes
-a video that goes through the README's functions with their defaults. All of it takes about two
+a video that goes through the README's functions with their defaults. All of it takes about three
 hours on one core. Repeating the command keeps what is finished.
 """
 
@@ -42,6 +42,7 @@ DEFAULT_FINDER = "tracked"
 OTHER_FINDERS = ("sam2", "auto")
 SEEDS = (0, 1, 2)
 START = "start"
+STUDENT, TEACHER = "discovery_student", "the masks of prepare video"
 
 ClipScores = dict[str, dict[str, float]]  # by what was scored, and by metric
 
@@ -74,14 +75,14 @@ def measure_masks(clip: Clip) -> ClipScores:
     return {name: davis.score_masks(clip.find_masks(name), clip.masks) for name in finders}
 
 
-def measure_landmarks(clip: Clip) -> ClipScores:
-    """Score discovery_pose with each seed, before training, and beside clusters of features."""
+def measure_landmarks(clip: Clip, config: str = "discovery_pose") -> ClipScores:
+    """Score a config with each seed, before training, and beside clusters of features."""
     data = clip.prepare()
     found = {}
     variants = {f"seed{seed}": {"train.seed": seed} for seed in SEEDS} | {START: NO_TRAINING}
     for name, options in variants.items():
-        folder = clip.folder / name
-        run = zoo.train("discovery_pose", data, work_dir=folder, options=options, resume=True)
+        folder = clip.folder / config / name
+        run = zoo.train(config, data, work_dir=folder, options=options, resume=True)
         found[name] = zoo.predict(run, data).xy[:, 0]
 
     is_labelled = np.isfinite(clip.joints).any(axis=(1, 2))
@@ -90,6 +91,19 @@ def measure_landmarks(clip: Clip) -> ClipScores:
     clusters[is_labelled] = find_cluster_landmarks(images, masks, clusters.shape[1])
     found["clusters of DINOv2's features"] = clusters
     return {name: davis.score_landmarks(xy, clip.joints, clip.masks) for name, xy in found.items()}
+
+
+def measure_student(clip: Clip) -> ClipScores:
+    """Score the landmarks of discovery_student, and its own masks beside those that it learns."""
+    scores = measure_landmarks(clip, STUDENT)
+    masks = {TEACHER: clip.find_masks()}
+    for seed in SEEDS:
+        tracks = zoo.predict(clip.folder / STUDENT / f"seed{seed}", clip.video)
+        masks[f"seed{seed}"] = np.asarray(tracks.masks)[:, 0]
+    for name, found in masks.items():
+        own = davis.score_masks(found, clip.masks)
+        scores.setdefault(name, {}).update({f"student-{key}": own[key] for key in own})
+    return scores
 
 
 def measure_one_label(clip: Clip) -> ClipScores:
@@ -129,6 +143,7 @@ def _read_propagated(fit_folder: Path, num_frames: int) -> Array:
 TASKS = {  # the function, its clips, the entry that holds its scores, and what they are of
     "masks": (measure_masks, TUNING_CLIPS + OTHER_CLIPS, "discovery-pose", "prepare video"),
     "landmarks": (measure_landmarks, CLIPS_WITH_JOINTS, "discovery-pose", "discovery_pose"),
+    "student": (measure_student, CLIPS_WITH_JOINTS, "discovery-student", STUDENT),
     "one-label": (measure_one_label, CLIPS_WITH_JOINTS, "named-ensemble-v2", "fit"),
 }
 
@@ -138,7 +153,8 @@ def average_clips(by_clip: Mapping[str, ClipScores]) -> Iterator[Score]:
     untuned = [scores for name, scores in by_clip.items() if name in OTHER_CLIPS]
     for suffix, clips in (("", list(by_clip.values())), ("-untuned", untuned)):
         for metric in next(iter(clips[0].values())) if clips else ():
-            means = {name: fmean(clip[name][metric] for clip in clips) for name in clips[0]}
+            scored = [name for name in clips[0] if metric in clips[0][name]]
+            means = {name: fmean(clip[name][metric] for clip in clips) for name in scored}
             names = [name for name in means if name.startswith(("seed", "fit", DEFAULT_FINDER))]
             runs = [means.pop(name) for name in names]
             start = means.pop(START, None)
@@ -173,6 +189,8 @@ def main(words: Sequence[str] | None = None) -> None:
             by_clip[name] = json.loads(file.read_bytes())
             print(name, by_clip[name])
         records = [score | {"model": model} for score in average_clips(by_clip)]
+        if model == STUDENT:  # all its clips served for tuning
+            records = [score for score in records if not score["benchmark"].endswith("-untuned")]
         report(entry, records, record=args.record)
 
 

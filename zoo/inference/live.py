@@ -84,6 +84,8 @@ class LivePredictor:
     presence: float | None = None
     _noun = ANIMAL  # for pickles of earlier releases
     _observer: Observer | None = None  # of a student, which needs none of the other stages
+    _model: Any = None
+    _follower: Any = None
     _seen: tuple[Sighting | None, tuple[int, int]] | None = None  # and the size of that frame
 
     @public_function
