@@ -57,7 +57,7 @@ data = dict(
 )
 train = dict(
     iterations=500,
-    batch_size=8,
+    batch_size=6,
     lr=4e-3,
     lr_factors=((0, 0.04), (50, 1.0), (150, 1.0), (500, 0.01)),
     panels_every=500,

@@ -22,6 +22,7 @@ data = dict(
 )
 train = dict(
     iterations=900,
+    batch_size=8,
     lr_factors=((0, 0.04), (50, 1.0), (300, 1.0), (900, 0.01)),
     panels_every=900,
     checkpoint_every=300,

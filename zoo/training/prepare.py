@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import os
 from collections import Counter
@@ -23,6 +24,7 @@ from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, show
 from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
+from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import write_line
 from registry.subjects import describe_supervision
 from registry.type_aliases import PathLike
@@ -191,6 +193,10 @@ def prepare(
         prepared = PreparedSet(folder, **result._asdict())
         if prepared.clips:
             prepared = _inspect(prepared, built)
+        del built
+        if prepared.new and FrameStore(folder).supervision:
+            gc.collect()  # the finder's networks would hold 500 MB throughout a training
+            release_freed_memory()
     if verbose:
         for line in prepared.summary:
             write_line(line)
