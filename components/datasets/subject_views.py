@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from components.data.media.resize import fit_image
 from components.data.motion.keyframe_choice import FrameId
 from components.data.store.reader import FrameStore
 from components.data.students.stored_examples import read_examples, select_sure, to_example
@@ -41,7 +42,7 @@ ROUGH_MASKS = Finding(
 class SubjectViews(MapStyleDataset):
     """The points of another dataset and the masks of its prepared set, in the original frames.
 
-    An item is the window around the subject. Training draws other views of it: moved, tinted,
+    An item is the crop around the subject. Training draws other views of it: moved, tinted,
     partly hidden and before other backgrounds. A quarter of them show another place of the frame,
     or the subject's outline with another surface, and there the subject counts as absent.
     The stored crops stand in for a recording that is gone.
@@ -124,13 +125,18 @@ class SubjectViews(MapStyleDataset):
         """Return None, since the points are no annotations."""
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
-        """Return the window around the subject.
+        """Return the stored crop.
 
         Shapes: target, source (H, W, 3) uint8 RGB; keypoints (K, 2) float32; visible (K,) float32,
             their weights; finder_mask (H, W) float32; presence, 1; name "<clip>/<frame>".
         """
-        views, position = self._get_views(index)
-        return views.plain(position) | self._describe(index)
+        place = self._places[index]
+        image = fit_image(self._store.image(*place), self.image_size)[0]
+        points = self._read_points(place).astype(np.float32)
+        item: dict[str, Any] = {"target": image, "source": image, "presence": np.float32(1)}
+        item |= {"keypoints": points[:, :2], "visible": np.nan_to_num(points[:, 2])}
+        item["finder_mask"] = self._store.subject_mask(*place, size=self.image_size)
+        return item | self._describe(index)
 
     def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a random view for training, as `sample` does; its presence is 1, 0 or unknown."""

@@ -142,8 +142,8 @@ class Student(BasePipeline):
         """Take the skeleton, the window and the size of the subject from ``data.train``."""
         if skeleton := getattr(dataset, "skeleton", None):
             self.adjacency.zero_()
-            for limb in skeleton:
-                self.adjacency[tuple(limb)] = 1
+            for first, second in skeleton:
+                self.adjacency[first, second] = self.adjacency[second, first] = 1
         scale = getattr(dataset, "crop_scale", None) or DEFAULT_CROP_SCALE
         self.window_scale.fill_(scale)
         if examples := getattr(dataset, "examples", ()):

@@ -179,6 +179,8 @@ def _distill_standalone(
     subject: str | None,
 ) -> Job:
     _check_can_teach(model, ref)
+    if Path(ref).resolve() == out.resolve():
+        raise ConfigError(f"'{out}' is the teacher's own folder. Give another --out.")
     cfg = build_standalone_config(model, ref, data, out, options, TEACHER_DIR)
     with claim_folder(out, owner="distill", reentrant=True):
         _save_teacher(model, out)

@@ -15,8 +15,10 @@ from components.data.media.resize import Crop, fit_affine, fit_image, to_normali
 from components.data.motion.keyframe_choice import FrameId, select_spans
 from components.data.motion.windows import box_centers, mask_box, window_around
 from components.data.store.reader import FrameStore
+from components.data.students.following import Observer
 from components.data.students.stored_examples import iter_originals, select_sure
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.image_size import as_pair
 from registry.runtime.modules import eval_mode
 from registry.runtime.progress import track_progress, write_line
@@ -24,6 +26,7 @@ from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
 from zoo.inference.predictor import Predictor
+from zoo.inference.student import is_student, make_observer
 from zoo.models.model import Model
 from zoo.recordings.frame import Frame
 
@@ -34,6 +37,11 @@ MIN_SHARE_ON_SUBJECT = 0.5  # of an instance's points, within the box of the fin
 BOX_MARGIN = 0.1  # in lengths of the subject
 MIN_RELATIVE_SCORE = 0.5  # of the median; a point with less is not taught
 MIN_LABELLED_SHARE = 0.1  # of the frames
+UNKNOWN_SUBJECT = (
+    "the teacher recognizes the subject in only {count} of {total} frames, so its points may lie "
+    "on the wrong parts, and the student will learn them there. For another subject, distil from "
+    "the teacher's own teacher, or train on the recordings of both."
+)
 
 View = tuple[FrameId, Frame, Array]  # and the affine (2, 3) from the recording to that image
 
@@ -52,7 +60,11 @@ def write_teacher_points(model: Model, store: FrameStore, file: Path) -> None:
         )
     views = track_progress(_iter_views(model, store, places), len(places), "asking the teacher")
     with eval_mode(model):
-        found = dict(_iter_points(model, store, views))
+        rows = list(_iter_points(model, store, views))
+    found = {place: points for place, points, is_known in rows if is_known}
+    if len(found) < MIN_LABELLED_SHARE * len(rows):
+        write_line(Finding("unknown_subject", UNKNOWN_SUBJECT, count=len(found), total=len(rows)))
+        found = {place: points for place, points, _ in rows}
     if len(found) < max(MIN_LABELLED_SHARE * len(places), 1):
         raise ConfigError(
             f"the teacher finds its points on the subject in only {len(found)} of {len(places)} "
@@ -96,8 +108,12 @@ def _rescale(window: Crop, factor: float) -> Crop:
 
 def _iter_points(
     model: Model, store: FrameStore, views: Iterator[View]
-) -> Iterator[tuple[FrameId, Array]]:
-    """Yield x and y in pixels of the recording, and the score, (K, 3), where there are any."""
+) -> Iterator[tuple[FrameId, Array, bool]]:
+    """Yield x and y in pixels of the recording, and the score, (K, 3), where there are any.
+
+    The flag is false if the teacher is a student, and does not see its own subject there.
+    """
+    observer = make_observer(model) if is_student(model) else None
     first = list(islice(views, NUM_ZOOM_FRAMES))
     stages = Predictor(model).make_chain(sample=lambda _: [frame for _, frame, _ in first])
     for place, frame, affine in chain(first, views):
@@ -108,7 +124,14 @@ def _iter_points(
         if len(points) and (
             model.instance_detector is None or shares.max() >= MIN_SHARE_ON_SUBJECT
         ):
-            yield place, points[shares.argmax()]
+            yield place, points[shares.argmax()], _is_known(observer, frame.image)
+
+
+def _is_known(observer: Observer | None, crop: Array) -> bool:
+    if observer is None:
+        return True
+    found = observer.look(crop, (0, 0, crop.shape[1], crop.shape[0]))
+    return found is not None and found.is_present
 
 
 def _to_recording(estimates: Estimates, frame: Frame, affine: Array) -> Array:

@@ -28,6 +28,7 @@ from zoo.recordings.frame import Array, Frame
 
 WARM_UP_SIZE = (640, 480)
 NUM_CROWDED_FRAMES = 5
+SEARCH_INTERVAL = 3  # frames; unlike `predict`, it cannot go back to where a subject has entered
 NUM_WARM_UP_CALLS = 2  # ONNX Runtime plans its memory in the first, and allocates it in the second
 
 
@@ -166,7 +167,7 @@ class LivePredictor:
     def reset(self) -> None:
         """Forget which animal has which row, and where it was, as before a new trial."""
         if self._observer is not None:
-            self._follower = Follower(self._observer)
+            self._follower = Follower(self._observer, search_interval=SEARCH_INTERVAL)
             self._seen = self.presence = None
             return
         self._track = self._tracking.start()

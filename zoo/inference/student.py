@@ -32,11 +32,11 @@ from zoo.results.masks import ABSENT, Masks, MaskSpool
 from zoo.results.tracks import Tracks
 
 ADAPT_HINT = (
-    "A student knows only the subject and the views that it was taught. To teach it this "
-    "recording, use `keypoint-zoo distill --standalone`."
+    "If the subject is there in a new view, adapt the model: `keypoint-zoo distill MODEL RECORDING "
+    "--standalone`. For another subject, make a new student."
 )
-NOT_SEEN = "{name}: the model does not see its subject in {places}, which have no points. {hint}"
-UNSURE = "{name}: the model is unsure of its subject in {places}, whose scores are low. {hint}"
+NOT_SEEN = "{name}: the model does not see its subject in {places}, so it gives no points. {hint}"
+UNSURE = "{name}: the model is unsure of its subject in {places}, so its scores are low. {hint}"
 MAX_ABSENT_SHARE = 0.5  # of the frames; with more, the recording is listed as doubtful
 PRESENCE, MASK_KEY = 0, 1  # the columns of a state, in float64, in which a key is exact
 
@@ -131,7 +131,9 @@ def add_findings(
         if len(absent) > MAX_ABSENT_SHARE * len(frames):
             problems.append("the model does not see its subject in most frames")
     if doubted:
-        write_line(Finding("unsure_stretches", UNSURE, places=format_frames(doubted), **values))
+        places = format_frames(doubted)
+        values["hint"] = "Check the overlay." if len(absent) else ADAPT_HINT
+        write_line(Finding("unsure_stretches", UNSURE, places=places, **values))
         problems.append("the model is unsure of its subject in some frames")
     if recording.is_replaced:  # this has been said
         problems.append("the recording has changed since it was prepared")

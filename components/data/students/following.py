@@ -195,9 +195,16 @@ class Follower:
     Args:
         observer: has the student.
         history: that of an earlier follower, whose work this one resumes.
+        search_interval: the most frames from one search to the next, while the subject is lost.
     """
 
-    def __init__(self, observer: Observer, history: History | None = None) -> None:
+    def __init__(
+        self,
+        observer: Observer,
+        history: History | None = None,
+        search_interval: int = MAX_SEARCH_INTERVAL,
+    ) -> None:
+        self._search_interval = search_interval
         self._observer = observer
         self._history = history or History()
 
@@ -245,7 +252,7 @@ class Follower:
 
     def _is_search_due(self) -> bool:
         num_lost = self._history.num_lost
-        return num_lost.bit_count() <= 1 or num_lost % MAX_SEARCH_INTERVAL == 0
+        return num_lost.bit_count() <= 1 or num_lost % self._search_interval == 0
 
     def _follow_back(self, frames: Sequence[Array], last: Sighting) -> list[Sighting | None]:
         sightings: list[Sighting | None] = [None] * len(frames)

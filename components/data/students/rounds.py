@@ -28,7 +28,7 @@ from registry.io.atomic import write_json
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.allocator import stop_keeping_memory
 from registry.runtime.device import select_device
-from registry.runtime.progress import progress_bar
+from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.workers import open_pool
 from registry.training.runner import Interrupted, train
 
@@ -74,6 +74,7 @@ def teach_student(
             lessons.course = _load_course(own)
         else:
             if observer is None:
+                write_line(f"teaching a network to find the subject, in {num_rounds} rounds")
                 begin()
             else:
                 _give_lessons(lessons, observer, frames_per_round, f"{number + 1}/{num_rounds}")
@@ -90,7 +91,7 @@ def teach_student(
 
 def _give_lessons(lessons: Lessons, observer: Observer, count: int, name: str) -> None:
     sightings = lessons.assess(observer)
-    with progress_bar(count, f"teaching the student, round {name}", "keyframes") as progress:
+    with progress_bar(count, f"teaching the finder, round {name}", "keyframes") as progress:
         for length in lessons.give(sightings, count):
             progress.update(length)
 

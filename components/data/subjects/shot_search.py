@@ -106,10 +106,11 @@ class ShotSearch:
         selection.check_numbers([each.number for each in self.candidates])
         for subject, label in enumerate(selection.labels, 1):
             if subject not in self.taken:
-                found = ", ".join(sorted(self._survey.seen_labels)) or "none"
+                found = ", ".join(sorted(self._survey.seen_labels))
+                advice = "Choose among these, or give" if found else "Give"
                 raise ValueError(
-                    f"there is no subject of the class '{label}'; found: {found}. Choose among "
-                    "these, or give a box around it: --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
+                    f"there is no subject of the class '{label}'; found: {found or 'none'}. "
+                    f"{advice} a box around it: --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
                 )
 
     def get_candidate(self, subject: int, frame: int) -> Candidate | None:

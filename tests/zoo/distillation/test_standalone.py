@@ -1,6 +1,7 @@
 """Students from teachers of each kind, which see what they expect; and their way to the Hub."""
 
 import json
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -9,9 +10,11 @@ import torch
 
 import zoo
 from components.base_pipeline import BasePipeline
+from components.bottlenecks.peak import Peak
 from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
 from components.ops.grid import plane
+from components.pipelines.student import Student
 from registry.config.loader import load_config
 from registry.contract import Landmarks
 from registry.data.out_of_distribution import OodDetector
@@ -20,6 +23,7 @@ from registry.findings import collect_findings
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.students import (
     EYE,
+    Colours,
     disc,
     draw,
     iou,
@@ -128,7 +132,9 @@ def test_the_student_needs_no_teacher_and_no_finder(student, recording, tmp_path
     zoo.save(zoo.load(student), tmp_path / "package", name="eye", license="mit")
     config = json.loads((tmp_path / "package/config.json").read_text())
     assert config["architecture"]["type"] == "pipelines/student"
-    assert "--crop" not in (tmp_path / "package/README.md").read_text()
+    card = (tmp_path / "package/README.md").read_text()
+    assert "--crop" not in card
+    assert "Frames without its subject get no points" in card
     tracks = assert_follows(tmp_path / "package", recording[0])
     words = ["predict", student, recording[0], "--masks", "--no-video", "--out", tmp_path / "out"]
     assert main(list(map(str, words))) == 0
@@ -166,6 +172,30 @@ def test_other_data_are_refused_before_they_change_a_run(student, recording, tmp
     assert not (tmp_path / "run/crops").exists()
     options = {"train.iterations": 1}
     zoo.distill(student, recording[1], tmp_path / "run", standalone=True, options=options)
+
+
+def test_a_student_says_that_it_cannot_teach_another_animal(tmp_path):
+    _, data = prepare(tmp_path, draw(walk, 12, eye=lambda t: False))
+    with collect_findings() as findings:
+        write_teacher_points(make_colour_student(), FrameStore(data), tmp_path / "points.csv")
+    assert [finding.code for finding in findings] == ["unknown_subject"]
+
+
+def test_a_student_teaches_only_where_it_sees_its_subject(tmp_path):
+    _, data = prepare(tmp_path, draw(walk, 12, eye=lambda t: t < 5))
+    write_teacher_points(make_colour_student(), FrameStore(data), tmp_path / "points.csv")
+    assert [int(name[-6:]) for name in read_labels(tmp_path / "points.csv").frames] == [*range(5)]
+
+
+def test_a_student_keeps_limbs_that_are_given_backwards():
+    student = Student(encoder=Colours(), bottleneck=Peak(), num_landmarks=3, feature_channels=1)
+    student.prepare(SimpleNamespace(skeleton=[(2, 1), (0, 1)]), None)
+    assert student.limbs() == [(0, 1), (1, 2)]
+
+
+def test_a_student_is_judged_by_the_masks_of_its_set(student):
+    [row, *_] = zoo.evaluate(student, without_labels=True)
+    assert not row.get("warnings")
 
 
 def test_a_student_points_the_finder_at_its_subject(recording):

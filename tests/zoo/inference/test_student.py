@@ -206,6 +206,12 @@ def test_live_prediction_follows_and_says_when_the_subject_is_gone(model):
     assert not live.read_mask().any()
 
 
+def test_live_prediction_soon_notices_a_subject_that_enters(model):
+    live = zoo.LivePredictor(model)
+    frames = draw(lambda t: walk(t) if t > 16 else None, 20)
+    assert np.isfinite([live(frame).xy for frame in frames][-1]).all()
+
+
 def test_its_masks_survive_pickling(model):
     tracks, _ = predict(model, draw(walk, 3), fps=FPS)
     np.testing.assert_array_equal(pickle.loads(pickle.dumps(tracks)).masks, tracks.masks)

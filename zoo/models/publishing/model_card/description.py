@@ -17,6 +17,12 @@ from zoo.models.publishing.model_card.markdown import (
 from zoo.package.backbones import get_references
 from zoo.package.schema import describe_input
 
+STUDENT = "pipelines/student"
+STUDENT_LIMIT = (
+    "It knows only the subject and the views that it was taught, and follows one subject at a "
+    "time. It may take a lookalike for it. Frames without its subject get no points."
+)
+
 
 def render_description(config: Mapping[str, Any]) -> str:
     """Return a sentence on the model, and tables of its files and its parts."""
@@ -107,6 +113,7 @@ def render_coordinates(config: Mapping[str, Any]) -> str:
 
     images, points = config["preprocess"], config["coordinates"]
     size = images["image_size"]
+    own_outputs = ("mask", "presence") if config["architecture"]["type"] == STUDENT else ()
     items = {
         "network input": describe_input(size) if size else "any size",
         "images are fitted by": inline_code(images["fit"]),
@@ -115,7 +122,7 @@ def render_coordinates(config: Mapping[str, Any]) -> str:
         "values": f"{escape(images['color'])} in {escape(images['range'])}",
         "points": f"{escape(points['frame'])} to [-1, 1], order {inline_code(points['order'])}",
         "centre of pixel i of S": inline_code(points["pixel_centre"]),
-        "other outputs": ", ".join(inline_code(extra) for extra in points["extras"]),
+        "other outputs": ", ".join(map(inline_code, (*points["extras"], *own_outputs))),
     }
     hint = "\n\n`model.preprocess` does all this; `to_original` maps points back to the image."
     return render_list(items) + (hint if size else "")
@@ -138,6 +145,8 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
     if results and not any(row["origin"] == "ours" for row in results):
         lines.append("No number above was measured with these weights.")
     images = config["preprocess"]
+    if config["architecture"]["type"] == STUDENT:
+        return "\n".join(f"- {line}" for line in (*lines, STUDENT_LIMIT) if line)
     if images.get("crop"):
         lines.append("The same rectangle is cut out of every image, so the camera must not move.")
     elif images["fit"] == "stretch" and isinstance(images["image_size"], list):
