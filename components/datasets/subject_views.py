@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
@@ -95,7 +95,8 @@ class SubjectViews(MapStyleDataset):
         self.image_size, self.crop_scale = image_size, store.crop_scale
         self._store, self._rotation = store, rotation
         indices = evenly_spaced(len(frame_dataset), max_frames)
-        self._items: dict[FrameId, int | None] = {self.frame_dataset._locate(i): i for i in indices}
+        locate = cast(Any, frame_dataset)._locate
+        self._items: dict[FrameId, int | None] = {locate(i): i for i in indices}
         for frame in evenly_spaced(int(store.lengths.sum()), mask_frames):
             self._items.setdefault(frames._locate_frame(frame), None)
         self._places = select_sure(store, list(self._items))

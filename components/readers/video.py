@@ -598,7 +598,7 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
 def _has_sparse_masks(subjects: Subjects, track: SubjectTrack) -> bool:
     """Return whether a frame may lack a mask although the finder has not lost the subject there."""
     lacks_files = any(getattr(note, "code", "") == "missing_masks" for note in subjects.notes)
-    has_box = np.isfinite(track.boxes).all(axis=1)
+    has_box = np.asarray(np.isfinite(track.boxes).all(axis=1))
     return lacks_files or any(seen and not mask for seen, mask in zip(has_box, track.masks))
 
 

@@ -136,7 +136,7 @@ def _is_known(observer: Observer | None, crop: Array) -> bool:
 
 def _to_recording(estimates: Estimates, frame: Frame, affine: Array) -> Array:
     """Return the instances (M, K, 3) of a view in pixels of its recording."""
-    points = estimates.peaks[:, :, 0].copy()
+    points: Array = estimates.peaks[:, :, 0].copy()
     normalized = to_normalized(points[..., :2], fit_affine(frame.image.shape[1::-1]))
     points[..., :2] = to_pixels(normalized, affine)
     return points

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import tee
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
@@ -118,13 +119,14 @@ def add_findings(
     frames = np.arange(len(tracks.xy))[tracks.predicted]
     presence = followed.presence[frames]
     step = 1 if recording.part is None else recording.part.step
-    moments, problems, doubted = [], [], []
+    moments, problems = [], []
+    doubted: list[int] = []
     for individual, column in enumerate(presence.T):
         for run in find_unsure(column, (tracks.fps or 0) / step):
             first, last = int(frames[run[0]]), int(frames[run[-1]])
             moments.append(PossibleIdSwitch(first, (individual,), describe_stretch(last)))
             doubted += range(first, last + 1)
-    values = {"name": recording.path, "hint": ADAPT_HINT}
+    values: dict[str, Any] = {"name": recording.path, "hint": ADAPT_HINT}
     if len(absent := frames[(presence == 0).any(axis=1)]):
         places = _format_part(absent, step)
         write_line(Finding("subject_not_seen", NOT_SEEN, places=places, **values))

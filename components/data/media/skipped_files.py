@@ -62,7 +62,7 @@ def report_all_but_images(path: Path) -> None:
 def describe_skipped(paths: Sequence[Path], expected: str = MEDIA) -> list[str]:
     """Return a note on the library's own results, and one for each suffix of the other files."""
     results: list[Path] = []
-    by_suffix = defaultdict(list)
+    by_suffix: dict[str, list[Path]] = defaultdict(list)
     for path in sorted(paths, key=natural_sort_key):
         (results if is_own_result(path) else by_suffix[path.suffix.lower()]).append(path)
     notes = [

@@ -43,13 +43,16 @@ class Example:
 
     def measure_slenderness(self) -> float:
         """Return the subject's length over the square root of its area."""
-        area = cv2.imdecode(self.png, cv2.IMREAD_GRAYSCALE).sum() / WHITE
+        area = self._decode_mask().sum() / WHITE
         return float(max(self.box[2:]) / np.sqrt(area))
 
     def decode(self) -> Array:
         """Return the image (h, w, 4) uint8: RGB, and the mask from 0 to 255."""
-        image = cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR)
-        return np.dstack((image, cv2.imdecode(self.png, cv2.IMREAD_GRAYSCALE)))
+        image = np.asarray(cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR))
+        return np.dstack((image, self._decode_mask()))
+
+    def _decode_mask(self) -> Array:
+        return np.asarray(cv2.imdecode(self.png, cv2.IMREAD_GRAYSCALE))
 
 
 def make_example(

@@ -109,8 +109,9 @@ def _train(cfg: Mapping[str, Any], folder: Path) -> Observer:
             _run(cfg, folder, None)
     student = build_model(cfg, to_fill=True)
     checkpoint.load_submodule(student, checkpoint.load(file), "pipeline", str(file))
-    size = require_square(get_image_size(cfg), "a student")
-    return Observer(student.to(select_device()).eval(), size)
+    size = get_image_size(cfg)
+    assert size is not None
+    return Observer(student.to(select_device()).eval(), require_square(size, "a student"))
 
 
 def _train_apart(cfg: Mapping[str, Any], folder: Path, device: str) -> None:

@@ -53,7 +53,7 @@ def to_example(
     window = store.window(*place)
     if frame is None:
         frame, is_alone = store.image(*place), False
-        window = (0, 0, *frame.shape[1::-1])
+        window = (0, 0, frame.shape[1], frame.shape[0])
     xy = to_pixels(points[:, :2], fit_affine((0, 0), crop=window))
     return make_example(frame, mask, window, np.column_stack((xy, points[:, 2])), is_alone)
 

@@ -218,8 +218,8 @@ class Views:
 def _blend(behind: Array, before: Array, opacity: Array) -> Array:
     """Return one image (S, S, 3) uint8 before another, given its opacity (S, S) up to 255."""
     weights = opacity.astype(np.float32) / WHITE
-    images = map(np.ascontiguousarray, (before, behind))
-    return np.asarray(cv2.blendLinear(*images, weights, 1 - weights))
+    before, behind = np.ascontiguousarray(before), np.ascontiguousarray(behind)
+    return np.asarray(cv2.blendLinear(before, behind, weights, 1 - weights))
 
 
 def _tint(view: Array, rng: np.random.Generator) -> Array:

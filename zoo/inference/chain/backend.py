@@ -40,7 +40,7 @@ def accelerate(model: Module) -> Module:
             return None
         net: Any = module
         side = 2 * net.first[0].stride[0] * 2 ** len(net.down)
-        return with_forward(net, speed_up(net, (net.first[0].in_channels, side, side)))
+        return with_forward(module, speed_up(net, (net.first[0].in_channels, side, side)))
 
     return replace_modules(model, convert)
 
