@@ -59,8 +59,8 @@ class SubjectExamples(MapStyleDataset):
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return the window around the subject, as ``datasets/subject_views`` does."""
-        return self._views.plain(index)
+        return self._views.plain(index) | {"name": f"examples/{index:06d}"}
 
     def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a random view for training."""
-        return self._views.draw(index, rng)
+        return self._views.draw(index, rng) | {"name": f"examples/{index:06d}"}

@@ -31,7 +31,12 @@ class Subject(nn.Module):
     Source: none
     """
 
-    reads = ("extra.mask_logits", "extra.presence_logits", "batch.finder_mask")
+    reads = (
+        "extra.mask_logits",
+        "extra.presence_logits",
+        "batch.finder_mask",
+        "batch.extra.presence",
+    )
 
     def __init__(self, *, weight: float = 1.0, presence: float = 0.1) -> None:
         super().__init__()

@@ -301,6 +301,7 @@ def test_a_row_says_what_its_config_says(path):
         "feature_reconstruction": "keypoint-detection",
         "pose_discovery": "keypoint-detection",
         "frozen_features": "keypoint-detection",
+        "student": "keypoint-detection",
         "ensemble": "keypoint-detection",
         "instance_detection": "object-detection",
         "motion_transfer": "motion-transfer",

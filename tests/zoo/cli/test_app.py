@@ -389,6 +389,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "absent": 0,
         "smoothed": None,
         "needs_labels": False,
+        "problems": [],
         "individuals": 1,
         "doubtful": 0,
         "found": 1.0,

@@ -55,7 +55,7 @@ def config(name):
     if name == "flow_portraits":  # it finds no face with these features, and so is quick
         encoder = {"type": "encoders/pretrained", **BACKBONE}
         return load_config(name, {"image_size": 64, "model.encoder": encoder, "model.min_score": 2})
-    if name == "instance_detector":
+    if name in ("instance_detector", "discovery_student"):
         return load_config(name, {"image_size": 64})
     if name == "finetuning":  # keypoint-zoo fit derives it
         return finetuning_config(config("named_features"), load_recipe(None, {}))
