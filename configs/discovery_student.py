@@ -44,7 +44,7 @@ data = dict(
             ),
             encoder=dict(
                 type="encoders/feature_head",
-                encoder=dict(type="encoders/pretrained"),
+                encoder=dict(type="encoders/pretrained", layers=(11,)),
                 num_landmarks=num_landmarks,
             ),
             num_landmarks=num_landmarks,
@@ -58,7 +58,10 @@ data = dict(
 train = dict(
     iterations=500,
     batch_size=6,
-    lr=4e-3,
+    lr=9e-3,
+    groups=dict(backbone=dict(lr=1e-3)),  # at a higher rate, it no longer tells partner legs apart
+    betas=(0.9, 0.99),
+    clip=1.0,
     lr_factors=((0, 0.04), (50, 1.0), (150, 1.0), (500, 0.01)),
     panels_every=500,
     checkpoint_every=250,

@@ -8,8 +8,18 @@ from collections.abc import Mapping
 from pathlib import Path, PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
 
+from registry.framing import unwrap_node
+
 SPLITS = ("train", "fit", "test")
 PATH_KEYS = ("root", "annotations")
+
+
+def frames_key(cfg: Mapping[str, Any], split: str = "train") -> str:
+    """Return the dotted key of the dataset that reads a split's frames; another may wrap it."""
+    key, node = f"data.{split}", cfg["data"].get(split) or {}
+    while inner := next((name for name in ("frame_dataset", "labelled") if node.get(name)), None):
+        key, node = f"{key}.{inner}", node[inner]
+    return key
 
 
 def relocated_paths(cfg: Mapping[str, Any], run_dir: str | Path) -> dict[str, str]:
@@ -30,7 +40,7 @@ def relocated_paths(cfg: Mapping[str, Any], run_dir: str | Path) -> dict[str, st
         return {}
     options = {}
     for split in SPLITS:
-        dataset = cfg["data"].get(split) or {}
+        dataset = unwrap_node(cfg["data"].get(split))
         for key in PATH_KEYS:
             if not dataset.get(key) or Path(dataset[key]).exists():
                 continue
@@ -40,7 +50,7 @@ def relocated_paths(cfg: Mapping[str, Any], run_dir: str | Path) -> dict[str, st
                     parts = [*[os.pardir] * levels, *old_path.relative_to(ancestor).parts]
                     new_path = run_dir.joinpath(*parts).resolve()
                     if new_path.exists():
-                        options[f"data.{split}.{key}"] = str(new_path)
+                        options[f"{frames_key(cfg, split)}.{key}"] = str(new_path)
                     break
     return options
 
@@ -51,7 +61,7 @@ def _original_dir(cfg: Mapping[str, Any], run_dir: Path) -> PurePath | None:
     if run_dir.name in ("ridge", "small", "large") and parent_config.is_file():
         parent = _original_dir(json.loads(parent_config.read_text("utf-8")), run_dir.parent)
         return None if parent is None else parent / run_dir.name
-    dataset = cfg.get("data", {}).get("train") or {}
+    dataset = unwrap_node(cfg.get("data", {}).get("train"))
     annotations = dataset.get("annotations") or ""
     if not isinstance(annotations, str):
         return None

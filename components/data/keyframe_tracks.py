@@ -14,10 +14,11 @@ from torch.nn import functional as F
 
 from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, FrameId
-from components.data.motion.keypoint_propagation import (
+from components.data.motion.point_tracker import (
     GRID_SIZE,
     Transition,
     link_frames,
+    mask_to_grid,
 )
 from components.data.motion.track_discovery import discover_tracks
 from components.data.store.training_masks import has_training_masks
@@ -30,8 +31,6 @@ from registry.data.loader import collate, to_batch
 from registry.errors import ConfigError
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
-
-MIN_MASK_SHARE = 0.4  # of a cell; a shin may fill less than half of one
 
 
 @torch.no_grad()
@@ -75,11 +74,10 @@ def _encode(encoder: Any, image: Array, mask: Array | None) -> tuple[Tensor, Ten
     encoding = as_encoding(encoder(need(batch, "driving")))
     if mask is None:
         logits = need(encoding, "foreground").float().cpu().logit(MIN_FOREGROUND)
-        subject = F.interpolate(logits, GRID_SIZE, mode="bilinear") > 0
+        subject = F.interpolate(logits, GRID_SIZE, mode="bilinear")[0, 0] > 0
     else:
-        shares = F.adaptive_avg_pool2d(torch.from_numpy(mask)[None, None], GRID_SIZE)
-        subject = shares > MIN_MASK_SHARE
-    return need(encoding, "features")[0].float().cpu(), subject[0, 0]
+        subject = mask_to_grid(mask)
+    return need(encoding, "features")[0].float().cpu(), subject
 
 
 def _estimate_transitions(

@@ -25,6 +25,7 @@ from registry.type_aliases import Array
 if TYPE_CHECKING:
     from registry.data.loader import RunCache
 
+MIN_POINTS_RATIO = 2  # of the items with points to those with only a mask; few labels are repeated
 NEEDS_MASKS = (
     "a student learns from the masks of a prepared set, and these data have none. Make one with "
     "`keypoint-zoo prepare video`, with --subject X,Y if that finds no subject, and give its "
@@ -102,6 +103,10 @@ class SubjectViews(MapStyleDataset):
         self._places = select_sure(store, list(self._items))
         if not self._places:
             raise ValueError(NEEDS_MASKS)
+        with_points = [place for place in self._places if self._items[place] is not None]
+        num_others = len(self._places) - len(with_points)
+        repeats = MIN_POINTS_RATIO * num_others // max(len(with_points), 1)
+        self._places += repeats * with_points
         self._views: Views | None = None
 
     def __len__(self) -> int:
@@ -154,7 +159,7 @@ class SubjectViews(MapStyleDataset):
         clips = {clip for clip, _ in self._places}
         if any(self._store.finding(clip).get("rough_masks") for clip in clips):
             write_line(ROUGH_MASKS)
-        points = {place: self._read_points(place) for place in self._places}
+        points = {place: self._read_points(place) for place in dict.fromkeys(self._places)}
         examples = read_examples(self._store, points)
         if not examples:
             raise ConfigError(f"data.train: {NEEDS_MASKS}")

@@ -8,25 +8,15 @@ from __future__ import annotations
 import numpy as np
 from torch import Tensor
 
-from components.data.motion.articulation import fill_with_discs, measure_depth
-from components.data.motion.keypoint_propagation import Transition
+from components.data.motion.articulation import find_limbs
+from components.data.motion.point_tracker import Transition
 from components.ops.pixel_coordinates import to_pixel
 from components.ops.warp import warp
 from registry.type_aliases import Array
 
-# These are fractions of the root of the subject's area.
-LIMB_HALF_WIDTH = 0.125  # a part is a limb if no disc of this radius fits into it
-LIMB_RADIUS = 0.2  # within which a landmark covers a limb
-
+LIMB_RADIUS = 0.2  # of the root of the subject's area, within which a landmark covers a limb
 MAX_ROUND_TRIP = 0.05  # flow that does not lead back so close says nothing about a landmark
 MAX_SLIDE = 0.2  # of the landmarks' RMS distance from their centre
-
-
-def find_limbs(mask: Array) -> Array:
-    """Return the thin parts (H, W) bool of a mask, such as legs, arms and a tail."""
-    radius = LIMB_HALF_WIDTH * mask.sum() ** 0.5
-    limbs: Array = mask & ~fill_with_discs(measure_depth(mask), radius)
-    return limbs
 
 
 def cover_limbs(xy: Array, mask: Array) -> Array:

@@ -9,9 +9,10 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.motion.keypoint_propagation import link_frames
+from components.data.motion.point_tracker import link_frames
 from components.data.store.training_masks import has_training_masks
 from components.data.wrapped_frames import read_rgb
+from components.diagnostics.exchanges import Exchange, choose_span, find_exchanges
 from components.diagnostics.landmarks import Foreground, measure_landmarks
 from components.diagnostics.limbs import cover_limbs, find_sliding
 from components.ops.pixel_coordinates import to_pixel
@@ -57,6 +58,7 @@ class FramePairs:
         clips = [clip for _, clip in frames.clip_ranges()]
         sharp = list(compress(clips, map(has_training_masks, frames.findings())))
         self.has_sharp_masks = bool(sharp)
+        self._frames, self._longest = frames, max(sharp, key=len, default=range(0))
         self.num_skipped_clips = len(clips) - len(sharp or clips)
         spans = [
             clip[t : t + PAIR_GAP + 1]
@@ -94,6 +96,20 @@ class FramePairs:
         has_limbs = self.has_sharp_masks and len(is_covered) >= MIN_LIMB_SHARE * area
         limbs = float(is_covered.mean()) if has_limbs else None
         return PoseScores(on_subject, cover, limbs, sliding)
+
+    def find_exchanges(self, pipeline: Any) -> tuple[list[Exchange], str]:
+        """Return the landmarks that seem to change limbs, and the name of a frame to label."""
+        span = choose_span(len(self._longest)) if any(self.transitions.values()) else ()
+        if not (indices := [self._longest[t] for t in span]):
+            return [], ""
+        xy = torch.stack([_predict(pipeline, self._frames.image(index)) for index in indices])
+        if not (found := find_exchanges(xy.numpy(), list(map(self._frames.subject_mask, indices)))):
+            return [], ""
+        store, (clip, t) = (
+            self._frames.frame_source(),
+            self._frames._locate_frame(indices[found[0].frame]),
+        )
+        return found, f"{store.name(clip)}/{store.frame_name(clip, t)}"
 
 
 def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:

@@ -53,6 +53,11 @@ SLIDING = (
     "{sliding:.0%} of the landmarks leave their place on the body within a few frames, as when it "
     "turns fast or is blurred. To follow such a subject, label a few frames for keypoint-zoo fit."
 )
+EXCHANGED = (
+    "partner limbs seem to be exchanged after they cross, so strides would be counted twice: "
+    "landmarks {pairs}. Of the configs, discovery_student tells them apart best. Or label the "
+    "frame {frame} for keypoint-zoo fit."
+)
 
 
 def judge_landmarks(
@@ -163,10 +168,14 @@ def _judge_pose(
     """Return the words, the values and the warnings for the scores on masks and flow."""
     scores, at_start = PoseScores(), PoseScores()
     what, required = "the subject", MIN_ON_SUBJECT
-    num_skipped = 0
+    num_skipped, warnings = 0, []
     if is_frames(frames := unwrap_dataset(dataset)):
         pairs = FramePairs(dataset)
         scores, num_skipped = pairs.score(pipeline), pairs.num_skipped_clips
+        exchanges, frame = pairs.find_exchanges(pipeline)
+        if exchanges:
+            listed = "; ".join(f"{each.first} and {each.second}" for each in exchanges)
+            warnings.append(Finding("exchanged_limbs", EXCHANGED, pairs=listed, frame=frame))
         if start is not None and fits_weights(pipeline, start):
             with use_weights(pipeline, start):
                 at_start = pairs.score(pipeline)
@@ -187,7 +196,6 @@ def _judge_pose(
         skipped = format_count(num_skipped, "clip")
         lines.append(f"\n  these shares leave out {skipped} whose masks are rough or missing")
 
-    warnings = []
     if scores.on_subject is not None and scores.on_subject < required:
         warnings.append(Finding("landmarks_on_background", ON_BACKGROUND, **values))
     if scores.limbs is not None and scores.limbs < MIN_LIMBS:

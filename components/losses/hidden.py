@@ -17,9 +17,10 @@ from registry.roles import LOSSES
 class Hidden(nn.Module):
     """weight * mean over keypoints of how peaked the map of a hidden keypoint is.
 
-    A keypoint is hidden if it lies outside the image or has no label. Without this loss its map is
-    never trained, and has a sharp peak on something else. The measure is the Renyi divergence of
-    order 2 from the uniform map, which lowers the peaks and hardly reorders them.
+    A keypoint is hidden if it lies outside the image, or has no label although others have one.
+    Without this loss its map is never trained, and has a sharp peak on something else. The measure
+    is the Renyi divergence of order 2 from the uniform map, which lowers the peaks and hardly
+    reorders them.
 
     Args:
         weight: loss weight.
@@ -49,6 +50,7 @@ class Hidden(nn.Module):
             )
         if_missing = constant(self.probabilities or 1.0, prob)
         hidden = (1 - visible) * torch.where(xy.isnan().any(dim=-1), if_missing, 1.0)
+        hidden = hidden * xy.isfinite().flatten(1).any(dim=1, keepdim=True)
         divergence = (prob.square().sum(dim=(-2, -1)) * prob[0, 0].numel()).log()
         loss: Tensor = self.weight * (hidden * divergence).mean()
         return loss

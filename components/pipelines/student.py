@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -13,6 +13,10 @@ from torch.nn import functional as F
 
 from components.base_pipeline import BasePipeline
 from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.ops.backend.tracing import is_traced
+from components.ops.confidence import MIN_SCORE
+from components.ops.flips import flip_order
+from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.rendering.select_limbs import select_limbs
 from components.wiring.connections import connect_detector
 from registry.composition.wiring import Wiring
@@ -25,6 +29,10 @@ MASK_UPSAMPLING = 4  # pixels of the mask along the side of one feature
 MIN_POOLED_WEIGHT = 1e-3  # of each feature, so that an empty mask pools the whole window
 SMALL_PERCENTILE = 5
 SCORE_MOMENTUM = 0.05
+MAX_TURNED_FAMILIARITY = 0.6  # with less, the subject may have turned round
+MIN_MIRRORED_GAIN = 1.6  # of the presence; a symmetric subject looks alike both ways
+
+ComputeMaps = Callable[[Tensor], Sequence[Tensor]]
 
 
 def _mean_score(landmarks: Landmarks) -> Tensor:
@@ -47,6 +55,10 @@ class Student(BasePipeline):
     from the mask of the frame before, and search the whole frame when the subject is lost. So it
     needs no other network, but knows only the subject and the views that it was taught.
 
+    A subject that it has only seen facing one way is unfamiliar on its way back. ``predict`` then
+    looks at the mirrored image too, and takes those points if they are far clearer. An exported
+    file does not.
+
     The ``extra`` of its landmarks has ``mask`` (B, 1, H, W) and ``presence`` (B,), the probability
     that the window shows its subject.
 
@@ -55,6 +67,9 @@ class Student(BasePipeline):
         bottleneck: maps these to landmarks with scores.
         num_landmarks: K.
         feature_channels: those of the encoder's features.
+        flip_pairs: the left and right keypoints, which change places in a mirrored image. Any
+            others keep to the near or the far side.
+        calibration, min_mean_score: as in ``pipelines/ensemble``; ``keypoint-zoo fit`` sets them.
 
     Attributes:
         window_scale: side of its window, in lengths of the subject.
@@ -78,10 +93,20 @@ class Student(BasePipeline):
     usual_score: Tensor
 
     def __init__(
-        self, *, encoder: Encoder, bottleneck: Bottleneck, num_landmarks: int, feature_channels: int
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        num_landmarks: int,
+        feature_channels: int,
+        flip_pairs: Sequence[Sequence[int]] = (),
+        calibration: tuple[float, float, float] = UNCALIBRATED,
+        min_mean_score: float | None = None,
     ) -> None:
         super().__init__()
         self.encoder, self.bottleneck = encoder, bottleneck
+        self.calibration, self.min_mean_score = calibration, min_mean_score
+        self._mirrored_order = flip_order(num_landmarks, flip_pairs)
         self.subject_head = nn.Conv2d(feature_channels, MASK_UPSAMPLING**2 + 1, 3, padding=1)
         self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
         self.register_buffer("window_scale", torch.tensor(DEFAULT_CROP_SCALE))
@@ -90,6 +115,11 @@ class Student(BasePipeline):
         self.register_buffer("usual_score", torch.tensor(1.0))
         self.infers = frozenset(nested("landmarks", bottleneck))
         self.fills = self.infers | {"extra.mask_logits", "extra.presence_logits"}
+
+    @property
+    def calibrated(self) -> bool:
+        """Whether the scores were calibrated on held-out labels."""
+        return tuple(self.calibration) != UNCALIBRATED
 
     def forward(self, batch: Batch) -> Outputs:
         """Find the landmarks of the driving image, and the logits of its mask and its presence."""
@@ -124,19 +154,59 @@ class Student(BasePipeline):
         weights = cells.detach().sigmoid().mean(dim=1) + MIN_POOLED_WEIGHT
         presence_logits = (weights * presence_map).sum(dim=(1, 2)) / weights.sum(dim=(1, 2))
         landmarks: Landmarks = self.bottleneck(maps)
-        # The head has seen no other animal, but the heatmaps of one are vague.
-        familiarity = (_mean_score(landmarks) / self.usual_score).clamp(max=1).square()
-        presence = familiarity * presence_logits.sigmoid()
+        presence = self._measure_familiarity(landmarks) * presence_logits.sigmoid()
         subject = {"mask": mask_logits.sigmoid(), "presence": presence}
         return Outputs(
             landmarks=replace(landmarks, extra={**landmarks.extra, **subject}),
             extra={"mask_logits": mask_logits, "presence_logits": presence_logits},
         )
 
+    def look(self, images: Tensor, compute_maps: ComputeMaps, may_mirror: bool = True) -> Landmarks:
+        """Return what `predict` does for images (B, 3, H, W), with a faster `compute_maps`."""
+        maps, subject_maps = compute_maps(images)
+        found: Landmarks = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
+        if may_mirror and (self._measure_familiarity(found) < MAX_TURNED_FAMILIARITY).any():
+            found = self._add_mirrored(found, images, compute_maps)
+        if not self.calibrated:
+            return found
+        mass = mass_around(need(found, "prob"), found.xy)
+        score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
+        return replace(found, score=score.clamp_min(MIN_SCORE))
+
+    def _add_mirrored(self, found: Landmarks, images: Tensor, compute: ComputeMaps) -> Landmarks:
+        """Replace the landmarks of those unfamiliar images that are far clearer when mirrored."""
+        maps, subject_maps = compute(images.flip(-1))
+        maps = maps.flip(-1)[:, self._mirrored_order]
+        other = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
+        extra = {**other.extra, "mask": other.extra["mask"].flip(-1)}
+        is_better = extra["presence"] > MIN_MIRRORED_GAIN * found.extra["presence"]
+        is_better &= self._measure_familiarity(found) < MAX_TURNED_FAMILIARITY
+
+        def choose(mirrored: Tensor, own: Tensor) -> Tensor:
+            return torch.where(is_better.view(-1, *[1] * (own.ndim - 1)), mirrored, own)
+
+        fields = {
+            k: choose(getattr(other, k), getattr(found, k)) for k in ("xy", *self.bottleneck.fills)
+        }
+        return replace(
+            found, **fields, extra={k: choose(extra[k], v) for k, v in found.extra.items()}
+        )
+
+    def _measure_familiarity(self, landmarks: Landmarks) -> Tensor:
+        """Return a factor (B,) up to 1. The heatmaps of another animal or view are vague."""
+        return (_mean_score(landmarks) / self.usual_score).clamp(max=1).square()
+
     def _landmarks(self, images: Tensor) -> Landmarks:
-        outputs = self.read_maps(*self.compute_maps(images), images.shape[-2:])
-        landmarks: Landmarks = need(outputs, "landmarks")
-        return landmarks
+        return self.look(images, self.compute_maps, may_mirror=not is_traced())
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return the group ``student``, and ``backbone`` with the encoder's pretrained weights."""
+        backbone = getattr(self.encoder, "backbone", nn.Identity())
+        pretrained = [each for each in backbone.parameters() if each.requires_grad]
+        known = set(map(id, pretrained))
+        [own] = super().parameter_groups().values()
+        groups = {self.main_group: [p for p in own if id(p) not in known], "backbone": pretrained}
+        return {name: group for name, group in groups.items() if group}
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
         """Take the skeleton, the window and the size of the subject from ``data.train``."""

@@ -48,7 +48,7 @@ MAX_LISTED_SUSPECTS = 5
 ADDED_FIELDS = (
     *("held_out", "has_detector", "suspect_labels", "num_held_out", "num_missed"),
     *("crops_per_second", "learning_curve", "error_with_twice_the_labels", "limited_by"),
-    *("tests_from_scratch", "next_frame"),
+    *("tests_from_scratch", "next_frame", "exchanged_keypoints"),
 )
 
 
@@ -139,8 +139,9 @@ def run(
     statistics = None if result.has_detector else result.folder / "usual.json"
     inputs = [data, *(["--labels", labels] if labels else [])]
     lines = [
-        *(_describe_errors(result) if result.num_held_out else _describe_untested(result, inputs)),
+        *(_describe_errors(result) if result.num_held_out else _describe_untested(result)),
         *_describe_models(result, out),
+        *_describe_next_frame(result, inputs),
         *_describe_suspects(result, inputs, out),
         *_advise(result, out),
         f"next: {predict_command(result.folder, statistics)}",
@@ -149,8 +150,7 @@ def run(
     return CommandResult({**released_fields(result), **added}, lines)
 
 
-def _describe_untested(result: FitResult, data: Sequence[str]) -> list[str]:
-    from registry.runtime import shell
+def _describe_untested(result: FitResult) -> list[str]:
     from zoo.fewshot.labels.label_table import MIN_LABELLED_FRAMES
 
     lines = [
@@ -159,12 +159,24 @@ def _describe_untested(result: FitResult, data: Sequence[str]) -> list[str]:
     ]
     if "small" in result.method_errors:
         lines.append(f"{result.folder / 'small'} holds a faster model, without the backbone.")
-    if result.next_frame is not None:
-        lines += [
-            f"Label the frame {result.next_frame} next, in which the model is unsure. To open it:",
-            f"  keypoint-zoo annotate {shell.join([*data, '--model', str(result.folder)])}",
-        ]
     return lines
+
+
+def _describe_next_frame(result: FitResult, data: Sequence[str]) -> list[str]:
+    from registry.runtime import shell
+
+    if result.next_frame is None:
+        return []
+    lines, reason = [], "the model is unsure"
+    if result.exchanged_keypoints:
+        pairs = "; ".join(" and ".join(pair) for pair in result.exchanged_keypoints)
+        lines = ["", f"Partner limbs seem to be exchanged after they cross. It shows in {pairs}."]
+        reason = "they seem to be on the wrong limbs"
+    return [
+        *lines,
+        f"Label the frame {result.next_frame} next, in which {reason}. To open it:",
+        f"  keypoint-zoo annotate {shell.join([*data, '--model', str(result.folder)])}",
+    ]
 
 
 def _describe_errors(result: FitResult) -> list[str]:

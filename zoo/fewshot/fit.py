@@ -9,12 +9,14 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.advice import public_function
 from registry.config.options import parse_options
 from registry.errors import ConfigError
 from registry.findings import Finding
+from registry.framing import unwrap_node
 from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
@@ -44,6 +46,7 @@ from zoo.fewshot.labels.propagation import open_propagated
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
+from zoo.fewshot.planning.recipe_choice import choose_recipe
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.status import Status
@@ -51,6 +54,7 @@ from zoo.fewshot.training import warm_start
 from zoo.fewshot.training.assembly import Assembler
 from zoo.fewshot.training.stage_loop import train_stages
 from zoo.models.load import load
+from zoo.models.model import Model
 
 LOG_FILE = "fit.log"
 
@@ -144,15 +148,17 @@ def fit(
                 return released_fit.resume(
                     data, out, labels, model, given, has_newer_arguments=is_newer
                 )
-        recipe = load_recipe(config, given)
-        check_request(recipe, minutes, plan)
+        check_request(given, minutes, plan)
+        recipe = None if config is None else load_recipe(config, given)
         with claim_folder(out, owner="fit"):
             settings.check_folder(out)
             labels, store = open_labelled(data, labels)
+            initial = None if init is None else load(init)
+            recipe = recipe or load_recipe(choose_recipe(store, out, given, initial, plan), given)
             recipe.check()
             request = Request(minutes, plan, start)
             with use_precision(settings.settle_precision(out, recipe, store)):
-                result = _fit(recipe, data, store, out, labels, model, init, request)
+                result = _fit(recipe, data, store, out, labels, model, init, initial, request)
             provenance.update_record(out, labelled_frames=result.num_labelled_frames)
             return result
 
@@ -165,6 +171,7 @@ def _fit(
     labels: str | Path | None,
     model: str | Path | None,
     init: str | Path | None,
+    initial: Model | None,
     request: Request,
 ) -> FitResult:
     given, is_tested = store, allows_test(store)
@@ -176,9 +183,8 @@ def _fit(
     if is_tested and (unused := sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)):
         message = f"{{option}} has no effect with {MIN_LABELLED_FRAMES} or more labels."
         write_line(Finding("unused_option", message, "note", option=unused[0]))
-    initial, initial_sizes = None, None
-    if init is not None:
-        initial = load(init)
+    initial_sizes = None
+    if init is not None and initial is not None:
         initial_sizes = warm_start.initial_options(initial, init, recipe, store)
     if model is not None:
         load_landmark_model(model)  # a wrong one is refused before anything is trained
@@ -222,8 +228,11 @@ def _fit(
         if saved_labels.is_file() and not matches_label_table(saved_labels, table):
             raise other_labels_error(out)
         planned = {key: value for key, value in schedule.sizes.items() if key == "rotation"}
+        if recipe.is_student:  # it learns no mirrored images, and only sides change places
+            names = store.keypoint_names
+            planned["flip_pairs"] = store.flip_pairs or flip_pairs_from_names(names, any_case=True)
         recipe = recipe.derive(label_options(data, labels, {**planned, **recipe.options}))
-        dataset = recipe.configs[PIXELS]["data"]["train"]
+        dataset = unwrap_node(recipe.configs[PIXELS]["data"]["train"])
         probe = None if model is None else LinearProbe(model, dataset)
         write_labels(saved_labels, table)
 
@@ -242,7 +251,7 @@ def _fit(
             status.show("scoring", 0)
             if validation is None:
                 return conclude_untested(assembler, given)
-            return conclude(plan, validation, detected(), probe, out)
+            return conclude(assembler, validation, detected(), probe, given)
 
 
 def _detect_held_out(plan: Runs, whole: FrameStore) -> DetectedCrops:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from components.data.students.rounds import TRAINED_PARTS as STUDENT_PARTS
 from registry.build import build, without_pretrained
 from registry.config.files import SHIPPED_CONFIG_DIR, locate_config, read_config, unused_variables
 from registry.config.init_from import split_reference
@@ -19,9 +20,11 @@ from registry.config.loader import load_config
 from registry.config.sections import SECTION_NAMES, is_recipe
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair, require_square
+from zoo.moved_projects import PATH_KEYS, frames_key
 
 RECIPE, PIXEL_CONFIG = "named_ensemble", "named_frames"
 DEFAULT_RECIPE = "named_ensemble_v2"  # adds variables to `RECIPE`, which users copy
+STUDENT_RECIPE, STUDENT_TYPE = "named_student", "pipelines/student"
 PIXELS, FEATURES, DETECTOR = TRAINED_PARTS = ("encoder", "feature_encoder", "instance_detector")
 DETECTOR_VARIABLES = ("crop_sides", "input_side", "single")
 PIXEL_MODEL_KEYS = ("type", "bottleneck", "tta_rotations")  # as options, they are not the recipe's
@@ -59,6 +62,16 @@ class Recipe:
         model: Config = self.cfg["model"]
         return model
 
+    @property
+    def is_student(self) -> bool:
+        """Whether the model is one network that also finds and masks its subject."""
+        return bool(self.model["type"] == STUDENT_TYPE)
+
+    @property
+    def pixel_parts(self) -> tuple[str, ...]:
+        """The modules that the config of `PIXELS` trains."""
+        return STUDENT_PARTS if self.is_student else (PIXELS,)
+
     def derive(self, derived: Mapping[str, Any]) -> Recipe:
         """Return the recipe with further options that follow from the data."""
         return load_recipe(self.file, self.options, {**self.derived, **derived})
@@ -73,8 +86,9 @@ class Recipe:
         Raises:
             ConfigError: one of them cannot be built, or the detector cannot be trained.
         """
-        model = build(without_pretrained({**self.model, FEATURES: None}), "model", "pipelines")
-        detector = model.instance_detector
+        section = {key: value for key, value in self.model.items() if key != FEATURES}
+        model = build(without_pretrained(section), "model", "pipelines")
+        detector = getattr(model, DETECTOR, None)
         if detector is not None and is_trainable(detector) and DETECTOR not in self.configs:
             raise ConfigError(
                 f"{self.file}: model.{DETECTOR} has parameters, but train.init names no config "
@@ -109,7 +123,10 @@ def load_recipe(
         ConfigError: the file is no recipe, or an option is unknown or could have no effect.
     """
     file = locate_config(config or DEFAULT_RECIPE).absolute()
-    written, shipped = read_config(file, {}), read_config(locate_config(DEFAULT_RECIPE), {})
+    written = read_config(file, {})
+    is_student = written.get("model", {}).get("type") == STUDENT_TYPE
+    base = STUDENT_RECIPE if is_student else DEFAULT_RECIPE
+    shipped = _read_shipped(DEFAULT_RECIPE, {}) | _read_shipped(base, {})
     files = _find_configs(file, written, shipped)
     changed = {k: v for k, v in _variables(written).items() if v != shipped.get(k, v)}
     options, derived = _as_lists({**changed, **options}), _as_lists(derived or {})
@@ -139,9 +156,8 @@ def load_recipe(
     added = {name: loss for name, loss in cfg.get("losses", {}).items() if loss is not None}
     configs[PIXELS]["losses"] = {**configs[PIXELS].get("losses", {}), **added}
 
-    shipped, shipped_pixels = (
-        _read_shipped(n, {**merged, **cfg}) for n in (DEFAULT_RECIPE, PIXEL_CONFIG)
-    )
+    names = DEFAULT_RECIPE, base, _init_of(shipped, PIXELS)[0]
+    default, shipped, shipped_pixels = (_read_shipped(name, {**merged, **cfg}) for name in names)
     usual, usual_pixels = shipped["model"], shipped_pixels["model"]
     chosen = {key for key in model if key not in usual or model[key] != usual[key]}
     if planned := [key for key in derived if key.startswith("model.")]:  # these are no choices
@@ -156,7 +172,7 @@ def load_recipe(
     if "model.tta_rotations" in options:  # it has gone to the config of the network on the pixels
         chosen.discard("tta_rotations")
     required = _find_required_parts(cfg, files, options, chosen)
-    cfg = {**_variables(shipped), **cfg}
+    cfg = {**_variables(default | shipped), **cfg}
     recipe = Recipe(file, options, derived, cfg, configs, frozenset(chosen), required)
     _check_values(recipe)
     return recipe
@@ -225,6 +241,8 @@ def _route(options: Mapping[str, Any], recipe: Config, configs: Mapping[str, Con
     if is_pair(options.get("image_size")):
         options = {**options, "image_size": require_square(options["image_size"], "fit")}
     for key, value in options.items():
+        if key in (f"data.train.{name}" for name in PATH_KEYS):
+            key = key.replace("data.train", frames_key(configs[PIXELS]))
         section, name = [*key.split("."), ""][:2]
         owners = [part for part, cfg in configs.items() if key in _variables(cfg)]
         owners = [PIXELS] if key == "image_size" else owners

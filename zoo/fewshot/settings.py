@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ from torch import Tensor, nn
 
 from components.data.landmark_cache import fingerprint
 from components.data.store.reader import STORE_FILE, FrameStore
+from registry.build import build
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
@@ -39,6 +41,7 @@ from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 BOTTLENECKS_KEY = "compares_bottlenecks"
+STUDENT_KEY = "is_student"
 RELEASE_KEY = "release"  # the one that began the folder; None if that was before 0.9.0
 # Files in the folder of the trials which show that a part's training is beyond change.
 FINISHED = {
@@ -99,6 +102,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     settings["labels"] = digest_labels(store)
+    settings[STUDENT_KEY] = recipe.is_student
     settings[PRECISION_KEY] = requested_precision()
     settings[BOTTLENECKS_KEY] = compares_bottlenecks(out)
     stored = _read(out) or None
@@ -110,6 +114,8 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
                 f"'{out}' began {'with' if stored['init'] else 'without'} --init. Repeat that "
                 "command, or give another --out."
             )
+        if trains_student(out) != recipe.is_student:
+            raise ConfigError(f"'{out}' began with another --config. Give another --out.")
         advice = "Give another --out"
         if (out / "last.pth").is_file():
             advice += f"; to continue from its model, add --init {shell.quote(str(out))}"
@@ -169,6 +175,23 @@ def settle_precision(out: Path, recipe: Recipe, store: FrameStore) -> str:
 def compares_bottlenecks(out: Path) -> bool:
     """Return whether validation may choose the bottleneck; a folder of 0.6.0 keeps its model."""
     return bool(_read(out).get(BOTTLENECKS_KEY, not has_begun(out)))
+
+
+def trains_student(out: Path) -> bool:
+    """Return whether a folder was begun with the recipe of a student."""
+    return bool(_read(out).get(STUDENT_KEY))
+
+
+def try_to_build(node: Mapping[str, Any]) -> tuple[Any, MissingWeightsError | None]:
+    """Return an encoder, or else None and why its pretrained weights cannot be had."""
+    try:
+        with torch.random.fork_rng(devices=[]):
+            torch.manual_seed(0)
+            return build(node, "model.encoder", "encoders"), None
+    except ConfigError as error:
+        if not isinstance(error.__cause__, MissingWeightsError):
+            raise
+        return None, error.__cause__
 
 
 def _read(out: Path) -> dict[str, Any]:

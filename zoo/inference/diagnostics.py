@@ -7,6 +7,8 @@ from typing import Any
 
 import numpy as np
 
+from components.data.motion.crop_notes import format_frames
+from components.data.students.stretches import find_unsure
 from components.ops.confidence import MIN_SCORE
 from components.rendering.portrait.face_finding import OTHER_FACES
 from registry.contract import Landmarks, Outputs, need
@@ -23,11 +25,18 @@ from zoo.models.inference_methods import autocast_to_weights
 from zoo.models.suitability import warn_if_stretched
 from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording
+from zoo.results.tracks import Tracks
 
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
 NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its rounding
 MIN_RELATIVE_SCORE = 0.5  # of the usual one in training
+DEFAULT_FPS = 25
+UNFAMILIAR = (
+    "{name}: the points of {places} are doubtful, with a mean score of {mean:.2f} against "
+    "{usual:.2f} in training. The subject may look different there, or be seen from another side. "
+    "Train a model on these frames too."
+)
 MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
 
 
@@ -154,8 +163,6 @@ class Diagnostics:
                 total=len(scores),
             )
             self.doubt(finding, "the model has not found its subject in some frames")
-        if len(scores) and not expected and self._recording.is_prepared:
-            self._compare_with_training(float(scores.mean()))
         self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
@@ -198,19 +205,29 @@ class Diagnostics:
             )
             write_line(Finding("several_faces", message, "info", name=self.name))
 
-    def _compare_with_training(self, mean: float) -> None:
-        """Warn of far lower scores than in training; the frames of crops are not checked singly."""
-        detector = self._chain.pose.model.ood_detector
-        if detector is None or "score" not in detector.quantiles:
+    def compare_with_training(self, tracks: Tracks, is_video: bool) -> None:
+        """Warn of stretches, or of a set of photographs, with far lower scores than in training."""
+        usual, detector = self._min_mean_score, self._chain.pose.model.ood_detector
+        if not usual and self._recording.is_prepared and detector and "score" in detector.quantiles:
+            _, _, usual, _, _ = detector.quantiles["score"]  # whole frames are checked singly
+        frames = np.arange(len(tracks.xy))[tracks.predicted]
+        if not usual or tracks.scores is None or not len(frames):
             return
-        _, _, usual, _, _ = detector.quantiles["score"]
-        if mean < MIN_RELATIVE_SCORE * usual:
-            message = (
-                "{name}: the points are doubtful, with a mean score of {mean:.2f} against "
-                "{usual:.2f} in training. The subject may look different, or be seen from another "
-                "side. Train a model on this recording too."
+        scores = np.ma.masked_invalid(tracks.scores[frames]).mean(axis=(1, 2)).filled(np.nan)
+        threshold = MIN_RELATIVE_SCORE * usual
+        fps = (tracks.fps or DEFAULT_FPS) if is_video else 0
+        rows = [row for run in find_unsure(scores, fps, threshold) for row in run]
+        is_all = bool(rows) and np.nanmean(scores) < threshold
+        # A model with a `min_mean_score` says that a whole recording needs labels.
+        if rows and (not self._min_mean_score if is_all else is_video):
+            finding = Finding(
+                "unfamiliar_subject",
+                UNFAMILIAR,
+                name=self.name,
+                places=format_frames(frames[rows]),
+                mean=float(scores[rows].mean()),
+                usual=usual,
             )
-            finding = Finding("unfamiliar_subject", message, name=self.name, mean=mean, usual=usual)
             self.doubt(finding, "the points are doubtful, with far lower scores than in training")
 
     def _check_shape(self, hint: str) -> None:

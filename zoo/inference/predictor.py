@@ -348,6 +348,8 @@ class Predictor:
             individuals=self._identities.name(recording, tracks.xy.shape[1], given, followed),
             predicted_frames=predicted,
         )
+        if len(searches) == 1:
+            searches[0].diagnostics.compare_with_training(tracks, is_video)
         tracks, distance = self._filter(tracks, recording, is_video)
         can_crop = self.crop_scale and self.top_down is None and not recording.is_single_image
         hint = "Add --crop: it was trained on crops around the subject." if can_crop else ""

@@ -11,7 +11,6 @@ from typing import Any
 
 from torch import nn
 
-from components.pipelines.ensemble import Ensemble
 from registry.config.sections import is_recipe
 from registry.data import out_of_distribution
 from registry.framing import FRAMING_KEY
@@ -24,7 +23,7 @@ ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written here, and not train
 
 
 def assemble_run(
-    model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folder: Path, name: str | None = None
+    model: nn.Module, cfg: Mapping[str, Any], pixel_run: Path, folder: Path, name: str | None = None
 ) -> None:
     """Write a run whose history is that of its network on the pixels; any scores are removed.
 
@@ -45,13 +44,13 @@ def assemble_run(
         state = _adapt_training_state(trained | state, model)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "metrics.json").unlink(missing_ok=True)
-    for name in RUN_LOGS:
-        if (pixel_run / name).is_file():
-            with atomic_write(folder / name) as temporary:
-                shutil.copyfile(pixel_run / name, temporary)
+    for log in RUN_LOGS:
+        if (pixel_run / log).is_file():
+            with atomic_write(folder / log) as temporary:
+                shutil.copyfile(pixel_run / log, temporary)
     if usual := out_of_distribution.load_ood_detector(pixel_run / "usual.json"):
         unreliable = {"score"}  # the network's own, not the calibrated one
-        if model.feature_weight:  # its images have twice the side
+        if cfg["model"].get("feature_encoder"):  # its images have twice the side
             unreliable |= {"detail", "landmark_spread"}
         quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
         out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
@@ -68,10 +67,11 @@ def write_run(state: dict[str, Any], folder: Path, record: RunRecord) -> None:
 
 def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, Any]:
     """Extend the pixel network's state to the whole model, so that ``train --resume`` takes it."""
-    [group] = state["optimizer"]["param_groups"]
-    # The encoder's parameters come first, and keep their moments.
+    *others, group = state["optimizer"]["param_groups"]
+    # The parameters of the network on the pixels come first, and keep their moments.
     num_trained = sum(parameter.requires_grad for parameter in model.parameters())
-    optimizer = {**state["optimizer"], "param_groups": [{**group, "params": [*range(num_trained)]}]}
+    last = {**group, "params": [*range(group["params"][0], num_trained)]}
+    optimizer = {**state["optimizer"], "param_groups": [*others, last]}
     weights = state["model"]
     names = [f"pipeline.{name}" for name, _ in model.named_buffers()]
     buffers = {name: weights[name] for name in names if name in weights}

@@ -1,6 +1,6 @@
 """Where a body bends: in its thin parts, and in those that move against the rest of it.
 
-Legend: T keyframes, G cells along a side of the grid of `keypoint_propagation`.
+Legend: T keyframes, G cells along a side of the grid of `point_tracker`.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ from collections.abc import Sequence
 import cv2
 import numpy as np
 import torch
+from scipy.ndimage import label, maximum_filter
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.motion.keypoint_propagation import GRID_SIZE, Transition
+from components.data.motion.point_tracker import GRID_SIZE, Transition
 from components.ops.grid import plane
 from components.ops.stats.patch_readout import unit_patches
 from registry.type_aliases import Array
@@ -27,6 +28,9 @@ MIN_MOTION = 0.3  # of the body's mean; the regression may give less than 0
 MOTION_PENALTY = 0.003  # of the ridge regression, for features of unit length
 AFFINE_PENALTY = 1e-3  # keeps the fit defined for an empty mask
 EPSILON = 1e-9
+LIMB_HALF_WIDTH = 0.125  # of the root of the subject's area; no disc of this radius fits a limb
+LIMB_STATIONS = (0, 3, 6)  # cells from the end of a limb, as to a hoof, a shin and a knee
+MIN_LIMB_LENGTH = 4  # cells
 
 
 def weigh_articulation(
@@ -55,6 +59,37 @@ def weigh_thin_parts(mask: Array) -> Array:
         half_width[fill_with_discs(depth, radius)] = radius
     weights: Array = (depth / half_width).clip(max=1) / half_width**THINNESS_POWER
     return weights
+
+
+def find_limbs(mask: Array) -> Array:
+    """Return the thin parts (H, W) bool of a mask, such as legs, arms and a tail."""
+    radius = LIMB_HALF_WIDTH * mask.sum() ** 0.5
+    limbs: Array = mask & ~fill_with_discs(measure_depth(mask), radius)
+    return limbs
+
+
+def place_along_limbs(mask: Array) -> Tensor:
+    """Return points (N, 2) in [-1, 1] on the limbs of a mask (G, G) bool, the ends first."""
+    from_trunk = _count_steps(mask & ~find_limbs(mask), mask)
+    is_end = (from_trunk == maximum_filter(from_trunk, 3)) & (from_trunk >= MIN_LIMB_LENGTH)
+    ends, count = label(is_end, np.ones((3, 3)))
+    from_ends = [_count_steps(ends == end, from_trunk > 0) for end in range(1, count + 1)]
+    cells = plane(*mask.shape)
+    places = [
+        cells[torch.from_numpy((station <= steps) & (steps <= station + 1))].mean(dim=0)
+        for station in LIMB_STATIONS
+        for steps in from_ends
+        if steps.max() > station
+    ]
+    return torch.stack(places) if places else torch.empty(0, 2)
+
+
+def _count_steps(start: Array, mask: Array) -> Array:
+    """Return how far (G, G) each cell is from some others, within a mask; -1 out of reach."""
+    steps = np.where(start, 0, -1)
+    while (front := maximum_filter(steps >= 0, 3) & mask & (steps < 0)).any():
+        steps[front] = steps.max() + 1
+    return steps
 
 
 def measure_depth(mask: Array) -> Array:

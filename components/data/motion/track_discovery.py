@@ -1,7 +1,8 @@
 """Choose points on a subject without labels, and follow them through its keyframes.
 
-Candidates are spread over a few keyframes, most densely where the body bends, and are followed as
-`keypoint_propagation` follows labels. Those that together cover the body best are kept. Their looks
+Limbs that pass each other, as legs do, get alike points at the same distances from their ends.
+Further candidates are spread over a few keyframes, most densely where the body bends, and are
+followed as labels are. Those that together cover the rest of the body best are kept. Their looks
 are then learned from all keyframes, and they are followed again.
 
 Legend: T keyframes, K points, G cells along a side of the grid. Coordinates are in [-1, 1].
@@ -17,23 +18,20 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.motion.articulation import weigh_articulation
-from components.data.motion.keypoint_propagation import (
+from components.data.motion.articulation import place_along_limbs, weigh_articulation
+from components.data.motion.crossings import pass_crossings
+from components.data.motion.point_tracker import (
     GRID_SIZE,
-    HEATMAP_DEVIATION,
-    LABEL_DEVIATION,
     MATCH_LOGIT,
-    MIN_PROBABILITY,
-    RIDGE_PENALTY,
+    MIN_LOGIT,
+    FollowedPoints,
+    PointTracker,
     Transition,
     blur,
-    cell_distances,
-    find_peaks,
-    forward_backward,
+    read_tracks,
 )
 from components.ops.grid import plane
-from components.ops.stats.calibration import mass_around
-from components.ops.stats.patch_readout import apply_readout, fit_readout
+from components.ops.warp import warp
 
 NUM_START_FRAMES = 4
 START_JITTER = 0.1  # of a keyframe's merit, so that seeds choose among the good ones
@@ -41,28 +39,18 @@ NUM_CLUSTER_ITERATIONS = 15
 NUM_COVERED_CELLS = 6000  # a sample of all keyframes, by which candidates are compared
 COVER_DEVIATION = 0.1  # of the area that a point covers
 NUM_REFINEMENTS = 3
-PENALTY_PER_FRAME = 0.2  # of the readout that is fitted to all keyframes
-MASK_DEVIATION = 0.03  # by which a point may lie beside the mask
-MASK_LEVEL = 0.7  # of the blurred mask, from which a cell counts fully, as on a thin leg
-BACKGROUND_LOGIT = 3.0  # against a cell beside the mask
 EXCLUSION_DEVIATION = 0.06  # of the area from which a point keeps others away
 EXCLUSION_LOGIT = 4.0  # against a cell that another point surely takes
-MIN_LOGIT = 2 * math.log(MIN_PROBABILITY)
-EPSILON = 1e-6
+MAX_EXTENSION, EXTENSION_STEP = 0.2, 0.01  # of the way from a limb's last point to its end
+MIN_TIP_SHARE = 0.5
+MAX_LIMB_SHARE = 0.5  # of the points, which go to limbs that pass each other
 
 
-class FollowedPoints(NamedTuple):
+class Discovered(NamedTuple):
     """Points (T, K, 2), and their confidence (T, K) from 0 to 1."""
 
     xy: Tensor
     confidence: Tensor
-
-
-class _Starts(NamedTuple):
-    """The keyframe (K,) and the place (K, 2) that define each point."""
-
-    frames: Tensor
-    xy: Tensor
 
 
 def discover_tracks(
@@ -71,7 +59,7 @@ def discover_tracks(
     transitions: Sequence[Transition | None],
     count: int,
     seed: int,
-) -> FollowedPoints:
+) -> Discovered:
     """Return the tracks of ``count`` points that describe the subject's pose.
 
     Args:
@@ -87,69 +75,86 @@ def discover_tracks(
     """
     generator = torch.Generator().manual_seed(seed)
     weights = weigh_articulation(masks, features, transitions)
-    follower = _Follower(features, masks, transitions)
+    tracker = PointTracker(features, transitions, masks)
     frames = _choose_start_frames(weights, masks, generator)
-    places = [_spread_points(weights[t], count, generator) for t in frames]
-    groups = [follower.follow_from(t, xy) for t, xy in zip(frames, places)]
-    candidates = FollowedPoints(*(torch.cat(field, dim=1) for field in zip(*groups)))
+    starts = [_to_labels(_spread_points(weights[t], count, generator), t, masks) for t in frames]
+    groups = [_to_tracks(tracker.follow(labels)) for labels in starts]
+    limbs = _follow_limbs(tracker, masks, frames, int(MAX_LIMB_SHARE * count))
 
-    kept = _choose_covering(candidates, weights, count, generator)
-    starts = _Starts(torch.tensor(frames).repeat_interleave(count)[kept], torch.cat(places)[kept])
-    return follower.refine(candidates.xy[:, kept], starts)
-
-
-class _Follower:
-    """Follows points through fixed keyframes, and keeps them on the masks."""
-
-    def __init__(
-        self, features: Tensor, masks: Tensor, transitions: Sequence[Transition | None]
-    ) -> None:
-        self.features = features
-        self.transitions = transitions
-        on_mask = (blur(masks.float(), MASK_DEVIATION) / MASK_LEVEL).clamp(max=1)
-        self.mask_logits = BACKGROUND_LOGIT * (on_mask[:, None] - 1)
-
-    def follow_from(self, frame: int, xy: Tensor) -> FollowedPoints:
-        """Return the tracks of points (K, 2), by their looks in this one keyframe."""
-        readout = fit_readout(self.features[[frame]], xy[None], HEATMAP_DEVIATION, RIDGE_PENALTY)
-        matches = apply_readout(self.features, readout, GRID_SIZE)
-        matches /= matches[frame].amax(dim=(1, 2), keepdim=True).clamp(min=EPSILON)
-        starts = _Starts(torch.full((len(xy),), frame), xy)
-        return _read_tracks(self._infer(MATCH_LOGIT * (matches - 1), starts), matches)
-
-    def refine(self, xy: Tensor, starts: _Starts) -> FollowedPoints:
-        """Follow points (T, K, 2) again, by their looks in all keyframes, and keep them apart."""
-        penalty = PENALTY_PER_FRAME * len(xy)
-        prob = None
-        for _ in range(NUM_REFINEMENTS):
-            readout = fit_readout(self.features, xy, HEATMAP_DEVIATION, penalty)
-            matches = apply_readout(self.features, readout, GRID_SIZE)
-            usual_peaks = matches.amax(dim=(2, 3)).median(dim=0).values
-            matches /= usual_peaks.clamp(min=EPSILON)[:, None, None]
-            logits = MATCH_LOGIT * (matches - 1)
-            if prob is None:
-                prob = self._infer(logits, starts)
-            else:
-                logits -= EXCLUSION_LOGIT * _taken_by_others(prob)
-                # halfway, since two points on one leg would otherwise both leave it
-                prob.lerp_(self._infer(logits, starts), 0.5)
-            tracks = _read_tracks(prob, matches)
-            xy = tracks.xy
-        return tracks
-
-    def _infer(self, logits: Tensor, starts: _Starts) -> Tensor:
-        """Return the probabilities (T, K, G, G) given logits, which are overwritten."""
-        logits += self.mask_logits
-        at_start = -0.5 * (cell_distances(starts.xy) / LABEL_DEVIATION) ** 2
-        logits[starts.frames, torch.arange(len(starts.xy))] = at_start
-        return forward_backward(logits.clamp_(MIN_LOGIT, -MIN_LOGIT).exp_(), self.transitions)
+    num_limb_points = limbs.xy.shape[1]
+    kept = _choose_covering(_join(limbs, *groups), num_limb_points, weights, count, generator)
+    kept = [index - num_limb_points for index in kept[num_limb_points:]]
+    others = _refine(tracker, _join(*groups).xy[:, kept], torch.cat(starts, dim=1)[:, kept])
+    return _join(limbs, _to_tracks(others))
 
 
-def _read_tracks(prob: Tensor, matches: Tensor) -> FollowedPoints:
-    """Return the peaks, which are confident if they hold the probability and look as usual."""
-    xy = find_peaks(prob)
-    likeness = (prob * matches).sum(dim=(2, 3)).clamp(0, 1)
-    return FollowedPoints(xy, likeness * mass_around(prob, xy))
+def _to_labels(xy: Tensor, frame: int, masks: Tensor) -> Tensor:
+    """Return labels (T, K, 2) that have points (K, 2) in one keyframe."""
+    labels = torch.full((len(masks), *xy.shape), torch.nan)
+    labels[frame] = xy
+    return labels
+
+
+def _to_tracks(found: FollowedPoints) -> Discovered:
+    return Discovered(found.xy, found.confidence)
+
+
+def _join(*groups: Discovered) -> Discovered:
+    return Discovered(*(torch.cat(field, dim=1) for field in zip(*groups)))
+
+
+def _follow_limbs(
+    tracker: PointTracker, masks: Tensor, frames: Sequence[int], max_points: int
+) -> Discovered:
+    """Return the tracks of alike points on the limbs that pass each other, the feet first."""
+    found: list[Tensor] = []  # (T, P, 2, 2) for each two limbs
+    for frame in frames if any(tracker.transitions) else ():
+        places = place_along_limbs(masks[frame].numpy())
+        for known in found:  # an earlier keyframe has shown these limbs
+            distances = torch.cdist(places, known[frame].flatten(0, 1))
+            places = places[~(distances < 2 * COVER_DEVIATION).any(dim=1)]
+        if len(places) > 1:
+            labels = _to_labels(places, frame, masks)
+            xy = tracker.follow(labels).xy
+            xy, passing = pass_crossings(tracker, labels, xy, frame, len(places))
+            found += [
+                _reach_ends(xy[:, torch.tensor(sorted(each, key=min))], masks) for each in passing
+            ]
+    pairs = [each[:, rank] for rank in range(max_points) for each in found if rank < each.shape[1]]
+    xy = torch.cat([torch.empty(len(masks), 0, 2), *pairs[: max_points // 2]], dim=1)
+    return Discovered(xy.nan_to_num(), xy[..., 0].isfinite().float())
+
+
+def _reach_ends(limbs: Tensor, masks: Tensor) -> Tensor:
+    """Return the pairs (T, P, 2, 2) of two limbs, with the first moved out to the limbs' ends.
+
+    The mask of one keyframe may lack a hoof, and features are too coarse to keep a point on a tip.
+    """
+    if limbs.shape[1] > 1:
+        directions = F.normalize(limbs[:, 0] - limbs[:, -1], dim=-1)
+        lengths = torch.arange(0, MAX_EXTENSION, EXTENSION_STEP)
+        ahead = limbs[:, 0, :, None] + lengths[:, None] * directions[:, :, None]
+        on_mask = warp(masks[:, None].float(), ahead.nan_to_num(), "zeros")[:, 0] > MIN_TIP_SHARE
+        reaches = (on_mask * lengths).amax(dim=-1)[directions[..., 0].isfinite()]
+        limbs[:, 0] += (reaches.nanmedian() * directions).nan_to_num()
+    return limbs
+
+
+def _refine(tracker: PointTracker, xy: Tensor, labels: Tensor) -> FollowedPoints:
+    """Follow points (T, K, 2) again, by their looks in all keyframes, and keep them apart."""
+    prob = None
+    for _ in range(NUM_REFINEMENTS):
+        matches = tracker.match_tracks(xy)
+        logits = MATCH_LOGIT * (matches - 1)
+        if prob is None:
+            prob = tracker.infer(logits, labels)
+        else:
+            logits -= EXCLUSION_LOGIT * _taken_by_others(prob)
+            # halfway, since two points on one leg would otherwise both leave it
+            prob.lerp_(tracker.infer(logits, labels), 0.5)
+        tracks = read_tracks(prob, matches)
+        xy = tracks.xy
+    return tracks
 
 
 def _taken_by_others(prob: Tensor) -> Tensor:
@@ -184,9 +189,12 @@ def _spread_points(weights: Tensor, count: int, generator: torch.Generator) -> T
 
 
 def _choose_covering(
-    candidates: FollowedPoints, weights: Tensor, count: int, generator: torch.Generator
+    candidates: Discovered, num_fixed: int, weights: Tensor, count: int, generator: torch.Generator
 ) -> list[int]:
-    """Return candidates of which each confidently covers most of what the earlier ones leave."""
+    """Return candidates of which each confidently covers most of what the earlier ones leave.
+
+    The first ``num_fixed`` are taken in any case.
+    """
     shares = weights.flatten(1)
     frames = torch.multinomial(
         shares.any(dim=1).float(), NUM_COVERED_CELLS, replacement=True, generator=generator
@@ -200,9 +208,9 @@ def _choose_covering(
         gains.append(candidates.confidence[t] * logits.clamp(min=MIN_LOGIT).exp())
     remaining = torch.cat(gains)
     kept: list[int] = []
-    for _ in range(count):
+    for rank in range(count):
         totals = remaining.sum(dim=0)
         totals[kept] = -1
-        kept.append(int(totals.argmax()))
+        kept.append(rank if rank < num_fixed else int(totals.argmax()))
         remaining = (remaining - remaining[:, kept[-1], None]).relu()
     return kept

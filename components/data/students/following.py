@@ -179,10 +179,10 @@ class Observer:
         parameter = next(self._student.parameters())
         pixels = torch.from_numpy(np.stack([expand_gray(crop) for crop in crops]))
         images = pixels.to(parameter.device).permute(0, 3, 1, 2).to(parameter.dtype) / 255
-        outputs = self._student.read_maps(*self._compute_maps(images), images.shape[-2:])
-        landmarks = outputs.landmarks
+        # The windows of a search are nearly all unfamiliar; its best ones are looked at again.
+        landmarks = self._student.look(images, self._compute_maps, may_mirror=len(windows) == 1)
         points = torch.cat((landmarks.xy, landmarks.score[..., None]), dim=-1).float().cpu().numpy()
-        masks = (outputs.extra["mask_logits"][:, 0] > 0).cpu().numpy()
+        masks = (landmarks.extra["mask"][:, 0] > 0.5).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()
         rows = zip(windows, masks, points, presences)
         sightings = (_to_sighting(*row, size) for row in rows)

@@ -1,4 +1,4 @@
-"""The stretches of a recording in which a student is unsure of its subject."""
+"""The stretches of a recording in which a model is unsure of its subject."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ SURE_PRESENCE = 0.7  # below it, a sighting is unsure; a search takes none such
 MIN_STRETCH_SECONDS = 0.2  # a shorter doubt is no stretch, and a shorter pause does not end one
 
 
-def find_unsure(presence: Array, fps: float) -> list[range]:
-    """Return the stretches with a low presence (T,), which is 0 or NaN without a sighting."""
+def find_unsure(presence: Array, fps: float, threshold: float = SURE_PRESENCE) -> list[range]:
+    """Return the stretches with a low presence or score (T,); 0 or NaN is no sighting."""
     length = max(round(MIN_STRETCH_SECONDS * fps), 1)
     is_seen = presence > 0
-    is_unsure = np.pad(is_seen & (presence < SURE_PRESENCE), length)
+    is_unsure = np.pad(is_seen & (presence < threshold), length)
     is_unsure = binary_closing(is_unsure, np.ones(length))[length:-length] & is_seen
     return [run for run in list_runs(is_unsure) if len(run) >= length]
 

@@ -84,6 +84,8 @@ class Views:
         self._scales = crop_scale * np.maximum(np.median(slenderness) / slenderness, 1)
         self._rotation = np.radians(rotation)
         self._mirror = mirror
+        firsts: dict[int, int] = {}  # an example may be listed several times
+        self._firsts = [firsts.setdefault(id(each), index) for index, each in enumerate(examples)]
         self._cache: dict[int, Array] = {}
         self._cached_bytes = 0
 
@@ -192,6 +194,7 @@ class Views:
         return cv2.resize(view, (self._size, self._size), interpolation=cv2.INTER_AREA)
 
     def _decode(self, index: int) -> Array:
+        index = self._firsts[index]
         if index in self._cache:
             return self._cache[index]
         pixels = self.examples[index].decode()

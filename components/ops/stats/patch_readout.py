@@ -21,13 +21,15 @@ def fit_readout(features: Tensor, xy: Tensor, deviation: float, penalty: float) 
 
     Args:
         features: (N, C, h, w) of labelled images.
-        xy: (N, J, 2) in [-1, 1]; NaN where an image does not show a keypoint.
+        xy: (N, J, 2) in [-1, 1]; NaN where an image does not show a keypoint. With
+            (N, J, M, 2), each heatmap has M Gaussians.
         deviation: of the Gaussians, in the same units.
         penalty: of the ridge regression, for features of unit length.
     """
     centres = plane(*features.shape[-2:]).reshape(-1, 1, 2)
-    distances = (centres - xy[:, None]).norm(dim=-1).flatten(0, 1)
+    distances = (centres - xy.flatten(1, -2)[:, None]).norm(dim=-1).flatten(0, 1)
     targets = torch.exp(-0.5 * (distances / deviation) ** 2).nan_to_num(0)
+    targets = targets.unflatten(1, (xy.shape[1], -1)).amax(dim=-1)
     inputs = unit_patches(features).flatten(0, 1)
     gram = inputs.T @ inputs + penalty * torch.eye(inputs.shape[1])
     return torch.cholesky_solve(inputs.T @ targets, torch.linalg.cholesky(gram))

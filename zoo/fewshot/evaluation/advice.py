@@ -52,7 +52,7 @@ def crops_per_second(folder: Path, images: Sequence[Array]) -> float:
     """Return how many of these crops (S, S, 3) uint8 a saved model predicts per second here."""
     model = load(folder, device=str(select_device()))
     assert model.preprocess is not None
-    if model.feature_encoder is not None and select_device().type == "cpu":
+    if getattr(model, "feature_encoder", None) is not None and select_device().type == "cpu":
         images = images[:1]  # a batch is no faster, and would take seconds
     pixels = np.stack([model.preprocess.fitted(image)[0] for image in images])
     batch = torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255

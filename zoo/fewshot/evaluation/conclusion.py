@@ -9,6 +9,9 @@ import numpy as np
 import torch
 
 from components.data.store.reader import FrameStore
+from components.data.store.training_masks import has_training_masks
+from components.data.students.stored_examples import select_sure
+from components.diagnostics.exchanges import choose_span, find_exchanges
 from components.ops.stats.calibration import TYPICAL, calibrated_logits
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
@@ -19,25 +22,32 @@ from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation import advice
 from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
-from zoo.fewshot.evaluation.model_selection import Validation, choose_models, predict_scores
+from zoo.fewshot.evaluation.model_selection import Validation, choose_models
 from zoo.fewshot.evaluation.report import FitResult, method_folder, summarize
 from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import frame_name, locate_frames, single_poses, whole_name
+from zoo.fewshot.labels.label_table import (
+    frame_name,
+    is_in_sequence,
+    locate_frames,
+    single_poses,
+    whole_name,
+)
 from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
-from zoo.fewshot.planning.plan import Run, Runs
-from zoo.fewshot.training.assembly import Assembler
+from zoo.fewshot.planning.plan import Run
+from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
 
 NUM_CANDIDATE_FRAMES = 16  # for the next label
 
 
 def conclude(
-    plan: Runs,
+    assembler: Assembler,
     validation: Validation,
     detected: DetectedCrops,
     probe: LinearProbe | None,
-    out: Path,
+    given: FrameStore,
 ) -> FitResult:
     """Write the scores and the learning curve of the saved models, and return the result."""
+    plan, out = assembler.plan, assembler.out
     models, history = choose_models(plan, validation), plan.schedule.history
     folders = [_score_baselines(run, validation.stage) for run in plan.tested_runs]
     predictions = {method: candidate.held_out for method, candidate in models.items()}
@@ -57,9 +67,13 @@ def conclude(
     advice.draw_learning_curve(history, out)
     [entry] = [each for each in history if each.stage == validation.stage]
     images = plan.images(plan.labels.row_places[:BATCH_SIZE])
+    exchanged, next_frame = _check_limbs(assembler, models["heatmaps"].choice, entry.stage, given)
+    write_next_frame(out, next_frame)
     return replace(
         result,
-        has_detector=plan.detector is not None and result.folder == out,
+        exchanged_keypoints=exchanged,
+        next_frame=next_frame,
+        has_detector=plan.finds_subject and result.folder == out,
         tests_from_scratch=plan.tests_from_scratch,
         num_missed=detected.num_missed,
         crops_per_second={
@@ -74,9 +88,11 @@ def conclude(
 
 def conclude_untested(assembler: Assembler, given: FrameStore) -> FitResult:
     """Return a result without errors; ``given`` is the set with the user's own labels."""
-    next_frame = _choose_next_frame(assembler, given)
-    if next_frame is not None:
-        write_next_frame(assembler.out, next_frame)
+    last = len(assembler.plan.schedule.stages) - 1
+    choice = assembler.default_choice(last)
+    exchanged, next_frame = _check_limbs(assembler, choice, last, given)
+    next_frame = next_frame or _find_unsure_frame(assembler, choice, last, given)
+    write_next_frame(assembler.out, next_frame)
     has_small = assembler.default_choice(0).feature_weight > 0
     return FitResult(
         folder=assembler.out,
@@ -89,12 +105,33 @@ def conclude_untested(assembler: Assembler, given: FrameStore) -> FitResult:
         confidence_interval=(np.nan, np.nan),
         error_with_more_labels=np.nan,
         best_baseline=None,
-        has_detector=assembler.plan.detector is not None,
+        has_detector=assembler.plan.finds_subject,
+        exchanged_keypoints=exchanged,
         next_frame=next_frame,
     )
 
 
-def _choose_next_frame(assembler: Assembler, given: FrameStore) -> str | None:
+def _check_limbs(
+    assembler: Assembler, choice: EnsembleConfig, stage: int, given: FrameStore
+) -> tuple[list[tuple[str, str]], str | None]:
+    """Return the keypoints that seem to change limbs after a label, and a frame that shows it."""
+    plan, store = assembler.plan, assembler.plan.store
+    clip, labelled = locate_frames(given, given.labelled)[-1]
+    has_masks = store.root == given.root and has_training_masks(store.finding(clip))
+    span = has_masks and choose_span(int(store.lengths[clip]), labelled)
+    if not (span and is_in_sequence(store, (clip, labelled))):
+        return [], None
+    images = plan.images([(clip, t) for t in span])
+    found = assembler.predict(plan.final, replace(choice, final=False), stage, images)
+    masks = [store.subject_mask(clip, t) for t in span]
+    exchanges = find_exchanges(found[..., :2], masks, (labelled - span.start) // span.step)
+    names = [(store.keypoint_names[a], store.keypoint_names[b]) for a, b, _ in exchanges]
+    return names, frame_name(store, (clip, span[exchanges[0].frame])) if exchanges else None
+
+
+def _find_unsure_frame(
+    assembler: Assembler, choice: EnsembleConfig, stage: int, given: FrameStore
+) -> str | None:
     """Return the name of the unlabelled frame in which the model is least confident."""
     plan, store = assembler.plan, assembler.plan.store
     done = {*single_poses(given).files, *(frame_name(given, f) for f in read_empty(given))}
@@ -103,9 +140,9 @@ def _choose_next_frame(assembler: Assembler, given: FrameStore) -> str | None:
     frames = [frame for frame in sampled if names[frame] not in done]
     if not frames:
         return None
-    last = len(plan.schedule.stages) - 1
-    scores = predict_scores(assembler, assembler.default_choice(last), last, frames)
-    return names[frames[least_confident(scores)]]
+    found = assembler.predict(plan.final, replace(choice, final=False), stage, plan.images(frames))
+    has_mask = np.array([frame in select_sure(store, [frame]) for frame in frames])
+    return names[frames[least_confident(found[..., 2], has_mask)]]
 
 
 def _score_baselines(run: Run, stage: int) -> Path:

@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
 import torch
-from torch import Tensor
 
 from components.ops.stats.calibration import TOLERANCE, calibrated_logits, fit_calibration
 from components.pipelines.ensemble import Members
-from registry.contract import need
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import evenly_spaced
-from registry.runtime.device import select_device
 from registry.type_aliases import Array
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
 from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions
-from zoo.fewshot.labels.label_table import FrameId, is_filmed, normalize
-from zoo.fewshot.planning.plan import Runs
+from zoo.fewshot.labels.label_table import is_filmed, normalize
+from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.recipe import FEATURES
 from zoo.fewshot.settings import compares_bottlenecks
-from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
+from zoo.fewshot.training.assembly import Assembler, EnsembleConfig, iter_batches, to_points
 from zoo.fewshot.training.head_training import feature_cache
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
@@ -69,13 +66,6 @@ class Validation(NamedTuple):
         return self.small if self.large is None else min(self.small, self.large, key=_error)
 
 
-def iter_batches(images: Sequence[Array]) -> Iterator[Tensor]:
-    """Yield images (S, S, 3) uint8 as batches (B, 3, S, S) in [0, 1], on the selected device."""
-    for start in range(0, len(images), BATCH_SIZE):
-        pixels = np.stack(images[start : start + BATCH_SIZE])
-        yield torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
-
-
 def choose_models(plan: Runs, validation: Validation) -> dict[str, Candidate]:
     """Return the result as "heatmaps", and beside it a faster "small" or a better "large" model."""
     recipe, (_, small, large) = plan.recipe, validation
@@ -97,32 +87,39 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     """
     plan = assembler.plan
     choices = list_choices(plan, compares_bottlenecks(assembler.out))
-    landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
-    cache = feature_cache(plan)
-    for run in plan.tested_runs:
-        folder, frames = run.folder(stage), run.held_out.row_places
-        both = EnsembleConfig(0.5 if any(each.feature_weight for each in choices) else 0.0, False)
-        model = assembler.assemble(run, both, folder, [folder])
-        kinds = dict.fromkeys(map(_decoder_of, choices))
-        built = {kind: assembler.assemble(run, kind, folder, []) for kind in kinds}
-        decoders = {choice: built[_decoder_of(choice)] for choice in choices}
-        crops = [detected.images.get(f, image) for f, image in zip(frames, plan.images(frames))]
-        for images in iter_batches(crops):
-            with use_feature_cache(cache):
-                members = model.members(images)
-            for choice, decoder in decoders.items():
-                found = decoder.decode(_reweight(members, choice.feature_weight))
-                assert found.score is not None
-                landmarks[choice].append(torch.cat((found.xy, found.score[..., None]), dim=-1))
+    found = [_decode_all(assembler, run, stage, choices, detected) for run in plan.tested_runs]
     candidates = [
-        _candidate(plan, choice, torch.cat(rows).cpu().double().numpy(), detected)
-        for choice, rows in landmarks.items()
+        _candidate(plan, choice, np.concatenate(rows), detected)
+        for choice, rows in zip(choices, zip(*found))
     ]
     is_noisy = not plan.schedule.split and plan.schedule.fold_ratio < 1
     errors = {each.choice: each.error for each in candidates}
     small, large = select(errors, MIX_TOLERANCE if is_noisy else 1.0)
     by_choice = {each.choice: each for each in candidates}
     return Validation(stage, by_choice[small], None if large is None else by_choice[large])
+
+
+def _decode_all(
+    assembler: Assembler,
+    run: Run,
+    stage: int,
+    choices: Sequence[EnsembleConfig],
+    detected: DetectedCrops,
+) -> list[Array]:
+    """Return the points (F, J, 3) of a run's held-out frames for each choice; networks run once."""
+    plan, folder, frames = assembler.plan, run.folder(stage), run.held_out.row_places
+    crops = [detected.images.get(f, image) for f, image in zip(frames, plan.images(frames))]
+    if plan.recipe.is_student:
+        return [assembler.predict(run, choice, stage, crops) for choice in choices]
+    both = EnsembleConfig(0.5 if any(each.feature_weight for each in choices) else 0.0, False)
+    model = assembler.assemble(run, both, folder, [folder])
+    with use_feature_cache(feature_cache(plan)):
+        batches = [model.members(images) for images in iter_batches(crops)]
+    decoders = {k: assembler.assemble(run, k, folder, []) for k in {*map(_decoder_of, choices)}}
+    return [
+        to_points(decoders[_decoder_of(c)].decode(_reweight(b, c.feature_weight)) for b in batches)
+        for c in choices
+    ]
 
 
 def list_choices(plan: Runs, with_bottlenecks: bool) -> list[EnsembleConfig]:
@@ -162,17 +159,13 @@ def select(
     return next(each for each in ranked if not each.feature_weight), large
 
 
-@torch.no_grad()
 def training_error(assembler: Assembler, validation: Validation) -> float:
     """Return the error of the best model on frames that it has learned from, in % of the side."""
     plan, run = assembler.plan, assembler.plan.tested_runs[0]
     sample = run.labels.select(evenly_spaced(len(run.labels), NUM_TRAINING_FRAMES))
-    folder, frames = run.folder(validation.stage), sample.row_places
-    model = assembler.assemble(run, validation.best.choice, folder, [folder])
-    with use_feature_cache(feature_cache(plan)):
-        found = [model.decode(model.members(each)).xy for each in iter_batches(plan.images(frames))]
-    labels = normalize(plan.store, sample)
-    distances = np.linalg.norm(torch.cat(found).cpu().numpy() - labels, axis=-1)
+    images, labels = plan.images(sample.row_places), normalize(plan.store, sample)
+    found = assembler.predict(run, validation.best.choice, validation.stage, images)
+    distances = np.linalg.norm(found[..., :2] - labels, axis=-1)
     return 50 * float(distances[(np.abs(labels) <= 1).all(axis=-1)].mean())
 
 
@@ -194,23 +187,12 @@ def calibrate(plan: Runs, candidate: Candidate) -> EnsembleConfig:
     )
 
 
-def predict_scores(
-    assembler: Assembler, choice: EnsembleConfig, stage: int, frames: Sequence[FrameId]
-) -> Array:
-    """Return the scores (F, J) that the final run's model of a stage gives to some frames."""
-    plan = assembler.plan
-    folder = plan.final.folder(stage)
-    model = assembler.assemble(plan.final, replace(choice, final=False), folder, [folder])
-    with use_feature_cache(feature_cache(plan)):
-        outputs = [model.predict(images) for images in iter_batches(plan.images(frames))]
-    return torch.cat([need(each, "landmarks.score") for each in outputs]).cpu().numpy()
-
-
 def expect_scores(assembler: Assembler, choice: EnsembleConfig, stage: int) -> EnsembleConfig:
     """Return the config of a model that has no test, with a ``min_mean_score``."""
     labels = assembler.plan.labels
-    frames = labels.select(evenly_spaced(len(labels), BATCH_SIZE)).row_places
-    mean_score = float(predict_scores(assembler, choice, stage, frames).mean())
+    images = assembler.plan.images(labels.select(evenly_spaced(len(labels), BATCH_SIZE)).row_places)
+    found = assembler.predict(assembler.plan.final, replace(choice, final=False), stage, images)
+    mean_score = float(found[..., 2].mean())
     return replace(choice, min_mean_score=round(MIN_RELATIVE_TRAINING_SCORE * mean_score, 3))
 
 

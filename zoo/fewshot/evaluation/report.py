@@ -62,8 +62,8 @@ class FitResult(ReleasedFitFields):
             if a keypoint is labelled too rarely for any of them to predict it.
         held_out: "recordings" if the errors are those of new recordings; "frames" if they are those
             of other frames of the labelled recordings.
-        has_detector: whether the model finds its instances in whole frames. The errors are then
-            those in the crops of a detector that has not seen these frames.
+        has_detector: whether the model finds its instances in whole frames. Unless it is a student,
+            the errors are then those in the crops of a detector that has not seen these frames.
         tests_from_scratch: whether the tests began without the model of ``init``, since it has
             learned nearly all the labels. The errors are then upper limits.
         suspect_labels: the labels that the held-out predictions contradict, the worst first; also
@@ -77,7 +77,9 @@ class FitResult(ReleasedFitFields):
         error_with_twice_the_labels: a forecast from the gap between held-out and training error.
         limited_by: "minutes" if longer training should help more than further labels, else
             "labels".
-        next_frame: if nothing is tested, the name of the frame that is best labelled next.
+        next_frame: the name of the frame that is best labelled next, if nothing is tested or
+            there are ``exchanged_keypoints``.
+        exchanged_keypoints: pairs of names whose points seem to change limbs where these cross.
     """
 
     folder: Path
@@ -101,6 +103,7 @@ class FitResult(ReleasedFitFields):
     limited_by: Literal["labels", "minutes"] = "labels"
     tests_from_scratch: bool = False
     next_frame: str | None = None
+    exchanged_keypoints: Sequence[tuple[str, str]] = ()
 
     def __fspath__(self) -> str:
         return str(self.folder)

@@ -12,17 +12,20 @@ from registry.type_aliases import Array
 from zoo.fewshot.labels.label_table import FrameId
 
 NEXT_FRAME_FILE = "next_frame.txt"  # in the folder of a `fit`
-MIN_RELATIVE_SCORE = 0.5  # of the median frame; below it, there is probably nothing to click on
+MIN_RELATIVE_SCORE = 0.5  # of the median frame; below it, a frame without a mask may be empty
 
 
-def least_confident(scores: Array) -> int:
+def least_confident(scores: Array, has_mask: Array | bool = False) -> int:
     """Return the row of scores (F, J) with the lowest mean, of those that show the subject."""
     means = scores.mean(axis=1)
-    return int(np.where(means >= MIN_RELATIVE_SCORE * np.median(means), means, np.inf).argmin())
+    is_shown = has_mask | (means >= MIN_RELATIVE_SCORE * np.median(means))
+    return int(np.where(is_shown, means, np.inf).argmin())
 
 
-def write_next_frame(out: Path, name: str) -> None:
-    """Save the name of a frame, as a table of labels has it."""
+def write_next_frame(out: Path, name: str | None) -> None:
+    """Save the name of a frame, as a table of labels has it; None removes an earlier one."""
+    if name is None:
+        return (out / NEXT_FRAME_FILE).unlink(missing_ok=True)
     with atomic_write(out / NEXT_FRAME_FILE) as temporary:
         temporary.write_text(name, encoding="utf-8", errors="surrogateescape")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import torch
@@ -13,15 +14,16 @@ from torch.nn import functional as F
 from components.data.formats.labels import Labels
 from components.data.media.resize import fit_image
 from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, select_around
-from components.data.motion.keypoint_propagation import (
+from components.data.motion.keypoint_propagation import MIN_FOUND_SHARE, propagate_keypoints
+from components.data.motion.point_tracker import (
     FLOW_SIZE,
     GRID_SIZE,
     Transition,
     estimate_transition,
-    propagate_keypoints,
+    mask_to_grid,
 )
 from components.data.store.reader import FrameStore
-from registry.build import build
+from components.data.store.training_masks import has_training_masks
 from registry.contract import as_encoding, need
 from registry.errors import ConfigError
 from registry.findings import Finding
@@ -38,13 +40,14 @@ from zoo.fewshot.labels.label_table import (
     single_poses,
     write_labels,
 )
-from zoo.fewshot.planning.config_options import UPRIGHT_ROTATION_DEG, rotation_spread
+from zoo.fewshot.planning.config_options import UPRIGHT_ROTATION_DEG, find_mirrored, rotation_spread
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, Recipe
+from zoo.fewshot.settings import try_to_build
 
+DEFAULT_BACKBONE = {"type": "encoders/pretrained"}  # of a recipe that has none in its model
 PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone
 MIN_POSE_EXTENT = 0.3  # of the labels in a whole frame, which is 2 wide: about four patches
-MIN_FOUND_SHARE = 0.5  # of the labelled points; a frame with fewer would fit any pose of the prior
 MIN_COVERED_SHARE = 0.7  # of a set's frames; with less, the model labels the rest in a second stage
 MIN_UPRIGHT_SHARE = 0.9  # of the propagated poses; the others may be wrong
 MAX_TILT_DEG = 60  # of a subject that leans or jumps, but does not turn as if seen from above
@@ -72,6 +75,9 @@ def open_propagated(
         num_given = np.isfinite(labels.xy[..., 0]).sum(axis=1).min()
         least = max(MIN_FOUND_SHARE * num_given, 1)
         found = {f: xy for f, xy in tried.items() if np.isfinite(xy[:, 0]).sum() >= least}
+        if recipe.is_student:  # it mirrors a subject that has turned round, and exchanges its sides
+            poses = np.stack(list(given.values()))
+            found = {f: xy for f, xy in found.items() if not find_mirrored(xy, poses).all()}
         if not found:
             raise ConfigError(
                 f"'{store.root}': the labelled points are not found again in the frames around "
@@ -121,13 +127,20 @@ def _propagate(
     labels[(labels.abs() > 1).any(dim=-1)] = torch.nan  # outside of the crop
     if labels.isnan().all():
         return {}
+    node = _describe_backbone(recipe) if has_backbone or recipe.is_student else {}
+    backbone = _load_backbone(node) if node else None
+    size = node.get("input_size", 2 * recipe.cfg["image_size"])
     resized = FrameStore(store.root, FLOW_SIZE, cache=False)
+    features, masks = [], []
+    for frame in track_progress(frames, len(frames), "following the labels"):
+        if backbone is None:
+            features.append(_pixel_patches(resized.image(*frame)))
+        else:
+            features.append(_encode(backbone, fit_image(store.detailed(*frame), size)[0]))
+        mask = resized.subject_mask(*frame) if has_training_masks(store.finding(frame[0])) else None
+        masks.append(mask_to_grid(np.zeros((1, 1)) if mask is None else mask))
     transitions = [_transition(resized, *pair) for pair in pairwise(frames)]
-    if has_backbone:
-        features = _extract_features(store, frames, recipe)
-    else:
-        features = torch.stack([_pixel_patches(resized.image(*frame)) for frame in frames])
-    xy = propagate_keypoints(features, transitions, labels)
+    xy = propagate_keypoints(torch.stack(features), transitions, labels, torch.stack(masks))
     return dict(zip(frames, xy.numpy()))
 
 
@@ -139,26 +152,28 @@ def _transition(store: FrameStore, first: FrameId, second: FrameId) -> Transitio
     return estimate_transition([store.image(clip, t) for t in range(start, stop + 1)])
 
 
-@torch.no_grad()
-def _extract_features(store: FrameStore, frames: list[FrameId], recipe: Recipe) -> Tensor:
-    """Return the features (T, C, h, w) of the head's backbone, on the CPU."""
-    node = recipe.model[FEATURES]["backbone"]
+def _describe_backbone(recipe: Recipe) -> dict[str, Any]:
+    node = dict(recipe.model.get(FEATURES, {"backbone": DEFAULT_BACKBONE})["backbone"])
     # The recipe's layers and size suit its own backbone; another is used as it was given.
     for key in ("layers", "input_size"):
         if FEATURES not in recipe.chosen or f"propagation_{key}" in recipe.options:
-            node = {**node, key: recipe.cfg[f"propagation_{key}"]}
-    size = node.get("input_size", recipe.configs[FEATURES]["data"]["train"]["image_size"])
-    device = select_device()
-    with torch.random.fork_rng(devices=[]):
-        torch.manual_seed(0)
-        backbone = build(node, f"model.{FEATURES}.backbone", "encoders").eval().to(device)
-    backbone = convert_network(backbone, select_precision(device)) or backbone
-    maps = []
-    for frame in track_progress(frames, len(frames), "following the labels"):
-        pixels = torch.from_numpy(fit_image(store.detailed(*frame), size)[0]).to(device)
-        encoding = as_encoding(backbone(pixels.movedim(-1, 0)[None] / 255))
-        maps.append(need(encoding, "maps").float().cpu())
-    return torch.cat(maps)
+            node[key] = recipe.cfg[f"propagation_{key}"]
+    return node
+
+
+def _load_backbone(node: dict[str, Any]) -> Any:
+    backbone, error = try_to_build(node)
+    if error is not None:
+        write_line(f"the labels are followed by their colours alone, which is worse: {error}")
+        return None
+    backbone = backbone.eval().to(select_device())
+    return convert_network(backbone, select_precision(select_device())) or backbone
+
+
+@torch.no_grad()
+def _encode(backbone: Any, image: Array) -> Tensor:
+    pixels = torch.from_numpy(image).to(select_device()).movedim(-1, 0)[None] / 255
+    return need(as_encoding(backbone(pixels)), "maps")[0].float().cpu()
 
 
 def _pixel_patches(image: Array) -> Tensor:

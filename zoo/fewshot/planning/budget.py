@@ -161,14 +161,14 @@ class Budget:
         return self.timing.stage_seconds(stages[index], stages[index - 1] if index else None)
 
 
-def check_request(recipe: Recipe, minutes: float | None, plan: str | Path | None) -> None:
+def check_request(options: Collection[str], minutes: float | None, plan: str | Path | None) -> None:
     """Raise ConfigError unless the length of a ``fit`` is given in one valid way at most."""
     if minutes is not None and not 0 < minutes < math.inf:
         raise ConfigError(f"--minutes must be a positive number, not {minutes}.")
     given = [
         *(["--minutes"] if minutes is not None else []),
         *(["--plan"] if plan is not None else []),
-        *[key for key in recipe.options if key.endswith("train.iterations")][:1],
+        *[key for key in options if key.endswith("train.iterations")][:1],
     ]
     if len(given) > 1:
         raise ConfigError(f"{given[0]} and {given[1]} both set how long fit trains. Give one.")
@@ -275,6 +275,7 @@ def _new_schedule(
         fold_ratio=recipe.cfg["fold_ratio"],
         detector_iterations=maker.detector_iterations(detector_scale),
         sizes=sizes,
+        is_student=recipe.is_student,
         config_iterations=maker.iterations(PIXELS),
     )
 

@@ -112,11 +112,15 @@ def mirrored_pairs(transforms: Sequence[Mapping[str, Any]] | None) -> list[list[
 
 def _face_one_way(poses: Array) -> Array:
     """Mirror those poses (F, J, 2) whose shape is then more like the others, as in side views."""
-    variants = np.stack((poses, poses * (-1, 1)))
-    points = to_complex(variants)
-    reference = points[0, [int(np.argmax(np.isfinite(points[0]).sum(axis=1)))]]
-    same, mirrored = (mean_squared_distance(reference, align_all(reference, p))[0] for p in points)
-    return np.where((mirrored < same / 2)[:, None, None], variants[1], poses)
+    reference = poses[int(np.argmax(np.isfinite(poses).sum(axis=(1, 2))))]
+    return np.where(find_mirrored(reference, poses)[:, None, None], poses * (-1, 1), poses)
+
+
+def find_mirrored(reference: Array, poses: Array) -> Array:
+    """Return which poses (F, J, 2) have the shape of the mirror image of another (J, 2)."""
+    target, points = to_complex(reference[None]), to_complex(np.stack((poses, poses * (-1, 1))))
+    same, mirrored = (mean_squared_distance(target, align_all(target, p))[0] for p in points)
+    return np.asarray(mirrored < same / 2)
 
 
 def rotation_spread(poses: Array, share: float = 1.0) -> float:

@@ -14,6 +14,7 @@ from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
+from registry.framing import unwrap_node
 from registry.image_size import require_square
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
@@ -25,6 +26,7 @@ from zoo.fewshot.labels.unchecked import read_unchecked
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
+from zoo.moved_projects import frames_key
 
 MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each
 INIT_DIR = "init"  # beside the runs: the weights that they start from
@@ -96,6 +98,11 @@ class Runs:
         return [run for run in self.runs if run.held_out]
 
     @property
+    def finds_subject(self) -> bool:
+        """Whether the model takes whole frames."""
+        return self.detector is not None or self.recipe.is_student
+
+    @property
     def tests_from_scratch(self) -> bool:
         """Whether the final run starts from another model, but the tested ones do not."""
         first, last = (run.cfg["train"].get("init") for run in (self.runs[0], self.final))
@@ -131,7 +138,8 @@ class Runs:
         store = self.store
         size = require_square(store.image_size, "fit") * (2 if self.head_cfg else 1)
         if missing := sorted(set(frames) - self._images.keys()):
-            is_stored = not self.head_cfg or store.about["image_size"] >= size
+            needs_detail = self.head_cfg or self.recipe.is_student
+            is_stored = not needs_detail or store.about["image_size"] >= size
             resized = FrameStore(store.root, size, cache=False)
             for frame in track_progress(missing, len(missing), "reading frames"):
                 self._images[frame] = (
@@ -164,7 +172,7 @@ def make_plan(
         added = recipe.cfg["neighbour_transforms"]
         base = _insert_transforms(base, "data", "transforms", added)
         head_cfg = head_cfg and _insert_transforms(head_cfg, "model", "augmentation", added)
-    dataset = base["data"]["train"]
+    dataset = unwrap_node(base["data"]["train"])
     store = FrameStore(labelled.root, dataset["image_size"], annotations=dataset["annotations"])
     points = single_poses(store)
     recordings = _recordings(store, points.row_places)
@@ -186,7 +194,8 @@ def make_plan(
         for file, table in zip(files.values(), (labels, held_out)):
             write_labels(file, table)
         files["fit"] = files["train"]
-        cfg = load_config(base, {f"data.{key}.annotations": str(v) for key, v in files.items()})
+        paths = {f"{frames_key(base, key)}.annotations": str(v) for key, v in files.items()}
+        cfg = load_config(base, paths)
         runs.append(Run(cfg, folder / name, labels, held_out, None if schedule.split else fold))
     if not schedule.split:
         cfg = load_config(base, {"data.fit": None, "data.test": None})

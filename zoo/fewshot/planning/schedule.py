@@ -94,6 +94,7 @@ class Schedule:
         seconds: the time that all calls have taken so far.
         time_correction: the time of the last stage, relative to its prediction.
         history: one entry for each stage that is finished.
+        is_student: whether the steps are those of a student.
     """
 
     stages: list[Stage]
@@ -109,6 +110,7 @@ class Schedule:
     seconds: float = 0.0
     time_correction: float = 1.0
     history: list[StageScores] = field(default_factory=list)
+    is_student: bool = False
 
     def save(self, out: Path) -> None:
         """Write `PLAN_FILE` into a folder."""
@@ -215,7 +217,10 @@ class StageMaker:
     def default_stages(self) -> list[Stage]:
         """Return the stages without a budget; they depend on the kind of device, not its speed."""
         stages = [self.first(self.first_scale)]
-        if not self.covers_set or self.recipe.cfg["adapt_only"]:
+        is_enough = self.covers_set
+        if self.recipe.is_student and not self.is_propagated:
+            is_enough = self.default_scale() == 1
+        if not is_enough or self.recipe.cfg["adapt_only"]:
             stages.append(self.later(self.default_scale()))
         if self.can_finetune and select_device().type == "cuda" and not self.is_fixed:
             stages.append(self.finetuning(GPU_FINETUNING_EPOCHS * self.num_labelled))

@@ -9,11 +9,8 @@ from typing import Any
 import numpy as np
 
 from components.data.store.reader import FrameStore
-from registry.build import build
 from registry.data.loader import evenly_spaced
-from registry.errors import ConfigError
 from registry.image_size import require_square
-from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
 from zoo.fewshot.detection.frames import crops_around
 from zoo.fewshot.labels.label_table import is_filmed, labelled_instances
@@ -29,6 +26,7 @@ from zoo.fewshot.planning.schedule import (
     StageMaker,
 )
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
+from zoo.fewshot.settings import try_to_build
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
 
@@ -72,7 +70,7 @@ def choose_sizes(maker: StageMaker, store: FrameStore, scale: float) -> dict[str
 
 def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
     """Return the options that give a recipe the networks of a model such as ``fit`` makes."""
-    if model.min_mean_score is None or model.preprocess is None:
+    if model.preprocess is None or (model.min_mean_score is None and not recipe.is_student):
         return {}
     node, outer = describe_as_part(ref, model.package, "model")
     hub_ids = {r["part"]: r["hub_id"] for r in outer["pretrained_backbones"] if "hub_id" in r}
@@ -85,6 +83,8 @@ def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
     encoder, features, detector = (node.get(part) or {} for part in (PIXELS, FEATURES, DETECTOR))
     side = require_square(model.preprocess.image_size, "fit")
     sizes: dict[str, Any] = {"image_size": side // (2 if features else 1)}
+    if recipe.is_student:
+        return sizes | {"width": node.get("feature_channels", recipe.cfg["width"])}
     if encoder.get("type") == SMALL_ENCODER:
         sizes |= {key: encoder[key] for key in ("width", "levels")}
     elif encoder.get("type") == LARGE_ENCODER and PIXELS not in recipe.chosen:
@@ -107,7 +107,7 @@ def adaptation_options(
     ``num_known`` is how many of the set's keypoints the model has; it must have them all.
     """
     node, _ = describe_as_part(ref, model.package, "model")
-    is_large = (node.get(PIXELS) or {}).get("type") == LARGE_ENCODER
+    is_large = (node.get(PIXELS) or {}).get("type") == LARGE_ENCODER and not recipe.is_student
     is_few = len(store.labelled) < recipe.cfg["min_labels_for_split"]
     if not (is_large and is_few and num_known == len(store.keypoint_names)):
         return {}
@@ -155,12 +155,8 @@ def _large_networks(maker: StageMaker, store: FrameStore) -> dict[str, Any]:
     if not (is_worth_it and maker.has_backbone and cfg["large_encoder"]):
         return {}
     node = {"type": cfg["large_encoder"]}
-    try:
-        build({**node, "num_landmarks": 1}, "large_encoder", "encoders")
-    except ConfigError as error:
-        if not isinstance(error.__cause__, MissingWeightsError):
-            raise
-        write_line(f"the small model is trained from scratch: {error.__cause__}")
+    if error := try_to_build({**node, "num_landmarks": 1})[1]:
+        write_line(f"the small model is trained from scratch: {error}")
         return {}
     sizes: dict[str, Any] = {ENCODER_KEY: node, **large_training_options(maker.recipe)}
     if FEATURES not in maker.recipe.chosen:

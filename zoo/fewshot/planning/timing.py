@@ -183,6 +183,8 @@ def _time_steps(
         **dict.fromkeys(("target",) if extra else ("source", "target"), image),
         "keypoints": torch.rand(num_keypoints, 2) - 0.5,
         "visible": torch.ones(num_keypoints),
+        "finder_mask": torch.ones(size, size),
+        "presence": torch.ones(()),
         **extra,
     }
 

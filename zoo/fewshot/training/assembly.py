@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -11,25 +11,35 @@ from typing import Any
 
 import numpy as np
 import torch
-from torch import nn
+from torch import Tensor, nn
 
 from components.ops.flips import flip_order
 from components.ops.stats.calibration import UNCALIBRATED
-from components.pipelines.ensemble import Ensemble
 from registry.build import build
 from registry.config.loader import load_config
+from registry.contract import Landmarks, need
+from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
 from registry.io.locks import exclusive_lock
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
+from registry.runtime.progress import track_progress
 from registry.thresholds import THRESHOLDS_KEY
+from registry.training.work_dir import load_pipeline
+from registry.type_aliases import Array
+from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
 from zoo.fewshot.labels.label_table import normalize
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
 from zoo.fewshot.training.batch_norm import correct_batch_norm
-from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder, load_head
+from zoo.fewshot.training.head_training import (
+    HEAD_FILE,
+    build_feature_encoder,
+    feature_cache,
+    load_head,
+)
 from zoo.training.assembly import assemble_run
 
 NUM_BATCH_NORM_FRAMES = 24
@@ -66,9 +76,7 @@ class Assembler:
     def __reduce__(self) -> tuple[Any, ...]:
         return Assembler, (self.plan, self.out)  # another process loads the backbone itself
 
-    def assemble(
-        self, run: Run, choice: EnsembleConfig, stage: Path, heads: Sequence[Path]
-    ) -> Ensemble:
+    def assemble(self, run: Run, choice: EnsembleConfig, stage: Path, heads: Sequence[Path]) -> Any:
         """Return the model of a run in evaluation mode, without detector and tracker.
 
         Args:
@@ -78,6 +86,8 @@ class Assembler:
             heads: the folders of the heads on features; without any, the model can only decode.
         """
         section = self._model_section(choice, len(heads))
+        if self.plan.recipe.is_student:
+            return load_pipeline({**run.cfg, "model": section}, stage / "last.pth")
         model: Any = build({**section, FEATURES: None}, "model", "pipelines")
         state = checkpoint.load(stage / "last.pth")
         checkpoint.load_submodule(model.encoder, state, self.plan.recipe.source(PIXELS), str(stage))
@@ -90,8 +100,18 @@ class Assembler:
         for part in (model.bottleneck, model.prior):
             if part is not None and part.learn is not None:
                 part.learn(torch.from_numpy(poses).float())
-        ensemble: Ensemble = to_channels_last(model.eval().to(select_device()))
-        return ensemble
+        return to_channels_last(model.eval().to(select_device()))
+
+    def predict(
+        self, run: Run, choice: EnsembleConfig, stage: int, images: Sequence[Array]
+    ) -> Array:
+        """Return x, y and score (F, J, 3) that a run finds in crops (S, S, 3) after a stage."""
+        # only the final run may use the heads of the others, which know its held-out labels
+        heads = [each.folder(stage) for each in (self.plan.runs if run.fold is None else [run])]
+        model = self.assemble(run, choice, run.folder(stage), heads)
+        with use_feature_cache(feature_cache(self.plan)):
+            batches = track_progress(iter_batches(images), None, "predicting", "batches")
+            return to_points([model.predict(batch).landmarks for batch in batches])
 
     def save_first_model(self) -> None:
         """Save the final run as far as its first stage is finished, with the recipe's defaults.
@@ -126,7 +146,8 @@ class Assembler:
         plan = self.plan
         stage, heads = plan.final.folder(index), [run.folder(index) for run in runs or plan.runs]
         model = self.assemble(plan.final, choice, stage, heads).cpu()
-        if not choice.feature_weight:  # beside a backbone, it sees resampled images as in training
+        # Beside a backbone, it sees resampled images as in training.
+        if not (choice.feature_weight or plan.recipe.is_student):
             correct_batch_norm(model, *_labelled_batch(plan))
         cfg = load_config(stage / "config.json")
         cfg["model"] = self._model_section(choice, len(heads))
@@ -150,9 +171,12 @@ class Assembler:
         """Return the config of the model without detector and tracker."""
         recipe, head_cfg = self.plan.recipe, self.plan.head_cfg
         pixels = self.plan.final.cfg["model"]
+        scores = {"calibration": list(choice.calibration), "min_mean_score": choice.min_mean_score}
+        if recipe.is_student:
+            return {**pixels, **scores}
         model = {"type": recipe.model["type"], PIXELS: recipe.model[PIXELS]}
         model |= {key: pixels[key] for key in ("bottleneck", "tta_rotations") if key in pixels}
-        model |= {"calibration": list(choice.calibration), "min_mean_score": choice.min_mean_score}
+        model |= scores
         if choice.feature_weight and choice.final and not choice.pixel_bottleneck:
             model["bottleneck"] = recipe.model["bottleneck"]
         if choice.feature_weight and num_heads and head_cfg is not None:
@@ -182,6 +206,19 @@ class Assembler:
             load_head(encoder, index, state)
         loaded: nn.Module = encoder
         return loaded
+
+
+def iter_batches(images: Sequence[Array]) -> Iterator[Tensor]:
+    """Yield images (S, S, 3) uint8 as batches (B, 3, S, S) in [0, 1], on the selected device."""
+    for start in range(0, len(images), BATCH_SIZE):
+        pixels = np.stack(images[start : start + BATCH_SIZE])
+        yield torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
+
+
+def to_points(batches: Iterable[Landmarks]) -> Array:
+    """Return x, y and the score (F, J, 3) of batches of landmarks."""
+    rows = [torch.cat((each.xy, need(each, "score")[..., None]), dim=-1) for each in batches]
+    return torch.cat(rows).cpu().double().numpy()
 
 
 def _labelled_batch(plan: Runs) -> tuple[torch.Tensor, torch.Tensor]:

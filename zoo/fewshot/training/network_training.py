@@ -21,6 +21,7 @@ from zoo.fewshot.recipe import FEATURES, PIXELS
 from zoo.fewshot.training.assembly import Assembler
 from zoo.fewshot.training.head_training import train_head, write_images
 from zoo.fewshot.training.pseudo_labels import hidden_probabilities
+from zoo.moved_projects import frames_key
 from zoo.training.part_training import length_options
 from zoo.training.process_pool import run_in_processes
 
@@ -93,8 +94,9 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
     if run.fold is not None:  # only the final run becomes a model that describes its images
         options |= {"train.measure_images": False, "train.panels_every": 0}
     if stage:
-        options["data.train.annotations"] = str(file.absolute())
-        options |= {"data.train.exclude_fold": None, "train.init": {"encoder": previous.name}}
+        options[f"{frames_key(run.cfg)}.annotations"] = str(file.absolute())
+        options[f"{frames_key(run.cfg)}.exclude_fold"] = None
+        options["train.init"] = dict.fromkeys(plan.recipe.pixel_parts, previous.name)
         if run.cfg["losses"].get("hidden"):
             options["losses.hidden.probabilities"] = hidden
         if run.cfg["losses"].get("annotated"):

@@ -6,22 +6,17 @@ from dataclasses import replace
 from itertools import product
 
 import numpy as np
-import torch
 
 from components.data.formats.labels import Labels
 from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import FrameStore
 from components.ops.flips import flip_order
-from registry.data.feature_cache import use_feature_cache
-from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
-from zoo.fewshot.evaluation.model_selection import iter_batches
 from zoo.fewshot.labels.label_table import FrameId, from_normalized, normalize, write_labels
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
-from zoo.fewshot.training.head_training import feature_cache
 
 # A keypoint gets no pseudo-label in its least confident frames, unless even there it is confident.
 DROPPED_SHARE, CONFIDENT_MASS, MIN_MASS = 0.25, 0.75, 0.2
@@ -59,16 +54,8 @@ def _pseudo_labels(assembler: Assembler, run: Run, stage: int, teacher: Ensemble
     tracked = track_labels(store, run.labels)
     points = dict(zip(tracked.row_places, normalize(store, tracked)))
     if frames := plan.unlabelled(run, plan.schedule.stages[stage + 1].num_unlabelled):
-        # only the final run may use the heads of the others, which know its held-out labels
-        heads = [each.folder(stage) for each in (plan.runs if run.fold is None else [run])]
-        model = assembler.assemble(run, teacher, run.folder(stage), heads)
-        batches, rows = iter_batches(plan.images(frames)), []
-        with use_feature_cache(feature_cache(plan)), torch.no_grad():
-            for images in track_progress(batches, None, "pseudo-labels", "batches"):
-                found = model.decode(model.members(images))
-                assert found.score is not None
-                rows.append(torch.cat((found.xy, found.score[..., None]), dim=-1))
-        xy, mass = np.split(torch.cat(rows).cpu().double().numpy(), [2], axis=-1)
+        found = assembler.predict(run, teacher, stage, plan.images(frames))
+        xy, mass = np.split(found, [2], axis=-1)
         hidden = _hidden_share(run)
         shares = hidden + DROPPED_SHARE * (1 - hidden)
         thresholds = np.array([np.quantile(mass[:, k], share) for k, share in enumerate(shares)])

@@ -85,10 +85,13 @@ def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:
         output_layer = next(reversed(encoder.state_dict())).rpartition(".")[0]
         _copy_weights(model.encoder, encoder, (output_layer,), rows)
         weights = {f"pipeline.encoder.{key}": value for key, value in encoder.state_dict().items()}
+        for part in plan.recipe.pixel_parts[1:]:
+            weights |= model.get_submodule(part).state_dict(prefix=f"pipeline.{part}.")
         checkpoint.save({"iteration": 0, "model": weights}, folder / "last.pth")
 
     def warm(run: Run) -> Run:
-        return replace(run, cfg=load_config(run.cfg, {"train.init": {"encoder": INIT_DIR}}))
+        init = dict.fromkeys(plan.recipe.pixel_parts, INIT_DIR)
+        return replace(run, cfg=load_config(run.cfg, {"train.init": init}))
 
     clips, known = (
         {plan.store.name(clip) for clip, _ in plan.labels.row_places},

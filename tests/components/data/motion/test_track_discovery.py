@@ -5,7 +5,7 @@ import pytest
 import torch
 
 from components.data.motion.articulation import weigh_articulation
-from components.data.motion.keypoint_propagation import GRID_SIZE, Transition
+from components.data.motion.point_tracker import GRID_SIZE, Transition
 from components.data.motion.track_discovery import discover_tracks
 from components.ops.stats.skeleton import find_skeleton
 from tests.support.tiny import biped
