@@ -17,7 +17,11 @@ rotation = 180
 flip_pairs = ()  # left and right keypoints, which change places when the subject has turned round
 
 model = dict(flip_pairs=flip_pairs)
-losses = dict(points=dict(deviation=0.035), hidden=dict(type="losses/hidden"))
+losses = dict(
+    points=dict(deviation=0.035),
+    subject=dict(weight=1.5),  # masks often lack a leg, whose labels must count for more
+    hidden=dict(type="losses/hidden"),
+)
 data = dict(
     train=dict(
         frame_dataset=dict(
@@ -28,6 +32,8 @@ data = dict(
             labelled_only=True,
             pair="same",
         ),
+        mask_frames=60,
+        points_ratio=8.0,
     ),
     annotated=True,
     fit=dict(  # for the baselines

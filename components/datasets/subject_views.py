@@ -25,7 +25,6 @@ from registry.type_aliases import Array
 if TYPE_CHECKING:
     from registry.data.loader import RunCache
 
-MIN_POINTS_RATIO = 2  # of the items with points to those with only a mask; few labels are repeated
 NEEDS_MASKS = (
     "a student learns from the masks of a prepared set, and these data have none. Make one with "
     "`keypoint-zoo prepare video`, with --subject X,Y if that finds no subject, and give its "
@@ -55,6 +54,7 @@ class SubjectViews(MapStyleDataset):
         rotation: the most degrees by which a view is turned; 180 for a camera that looks down.
         max_frames: the most items of ``frame_dataset`` that are used, evenly spaced.
         mask_frames: so many frames from all over the set are added, which teach only the mask.
+        points_ratio: the items with points are repeated until they are so many times those.
         edges: limbs between the keypoints; if empty, those of ``frame_dataset``.
 
     Attributes:
@@ -78,6 +78,7 @@ class SubjectViews(MapStyleDataset):
         rotation: float = 15.0,
         max_frames: int = 480,
         mask_frames: int = 120,
+        points_ratio: float = 2.0,
         edges: Sequence[Sequence[int]] = (),
     ) -> None:
         from registry.data.loader import evenly_spaced  # lazy: this imports torch
@@ -105,7 +106,7 @@ class SubjectViews(MapStyleDataset):
             raise ValueError(NEEDS_MASKS)
         with_points = [place for place in self._places if self._items[place] is not None]
         num_others = len(self._places) - len(with_points)
-        repeats = MIN_POINTS_RATIO * num_others // max(len(with_points), 1)
+        repeats = int(points_ratio * num_others / max(len(with_points), 1))
         self._places += repeats * with_points
         self._views: Views | None = None
 
@@ -134,13 +135,15 @@ class SubjectViews(MapStyleDataset):
         """Return the stored crop.
 
         Shapes: target, source (H, W, 3) uint8 RGB; keypoints (K, 2) float32; visible (K,) float32,
-            their weights; finder_mask (H, W) float32; presence, 1; name "<clip>/<frame>".
+            their weights; finder_mask (H, W) float32; presence, 1; mirrored, 0;
+            name "<clip>/<frame>".
         """
         place = self._places[index]
         image = fit_image(self._store.image(*place), self.image_size)[0]
         points = self._read_points(place).astype(np.float32)
         item: dict[str, Any] = {"target": image, "source": image, "presence": np.float32(1)}
         item |= {"keypoints": points[:, :2], "visible": np.nan_to_num(points[:, 2])}
+        item["mirrored"] = np.float32(0)
         item["finder_mask"] = self._store.subject_mask(*place, size=self.image_size)
         return item | self._describe(index)
 

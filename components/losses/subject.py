@@ -1,4 +1,4 @@
-"""Teach a student the mask of its subject, and whether that is there."""
+"""Teach a student the mask of its subject, and whether that is there and mirrored."""
 
 from __future__ import annotations
 
@@ -13,13 +13,15 @@ from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
 PRODUCER, PROVIDER = "pipelines/student", "datasets/subject_views (data.train)"
+VERDICTS = ("presence", "mirrored")
 
 
 @LOSSES.register_module("losses/subject")
 class Subject(nn.Module):
-    """weight * (cross-entropy of the mask + presence * cross-entropy of the presence).
+    """weight * (cross-entropy of the mask + presence * those of its two verdicts).
 
-    A negative target is unknown, and costs nothing.
+    These say whether the subject is there, and whether it is mirrored. A negative target is
+    unknown, and costs nothing.
 
     Args:
         weight: loss weight.
@@ -27,15 +29,17 @@ class Subject(nn.Module):
 
     Shapes:
         outputs.extra.mask_logits, batch.finder_mask (B, 1, H, W); outputs.extra.presence_logits,
-        batch.extra.presence (B,) -> scalar
+        mirrored_logits, batch.extra.presence, mirrored (B,) -> scalar
     Source: none
     """
 
     reads = (
         "extra.mask_logits",
         "extra.presence_logits",
+        "extra.mirrored_logits",
         "batch.finder_mask",
         "batch.extra.presence",
+        "batch.extra.mirrored",
     )
 
     def __init__(self, *, weight: float = 1.0, presence: float = 0.1) -> None:
@@ -46,17 +50,23 @@ class Subject(nn.Module):
         mask = _cross_entropy(
             need(outputs, "extra.mask_logits", PRODUCER), need(batch, "finder_mask", PROVIDER)
         )
-        presence = _cross_entropy(
-            need(outputs, "extra.presence_logits", PRODUCER),
-            need(batch, "extra.presence", PROVIDER),
+        presence, mirrored = (
+            _cross_entropy(
+                need(outputs, f"extra.{name}_logits", PRODUCER),
+                need(batch, f"extra.{name}", PROVIDER),
+            )
+            for name in VERDICTS
         )
-        return self.weight * (mask + self.presence * presence)
+        return self.weight * (mask + self.presence * (presence + mirrored))
 
     def example(self, example: Any) -> tuple[Outputs, Batch]:
         """Return inputs for ``registry.check``."""
-        logits = {"mask_logits": example.uniform(1, 8, 8), "presence_logits": example.uniform()}
-        mask, presence = (torch.ones_like(each.detach()) for each in logits.values())
-        return Outputs(extra=logits), Batch(finder_mask=mask, extra={"presence": presence})
+        logits = {f"{name}_logits": example.uniform() for name in VERDICTS}
+        logits["mask_logits"] = example.uniform(1, 8, 8)
+        mask, *truths = (
+            torch.ones_like(logits[f"{n}_logits"].detach()) for n in ("mask", *VERDICTS)
+        )
+        return Outputs(extra=logits), Batch(finder_mask=mask, extra=dict(zip(VERDICTS, truths)))
 
 
 def _cross_entropy(logits: Tensor, target: Tensor) -> Tensor:

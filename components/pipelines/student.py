@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
 from typing import Any
 
 import numpy as np
@@ -27,10 +27,10 @@ from registry.roles import PIPELINES
 
 MASK_UPSAMPLING = 4  # pixels of the mask along the side of one feature
 MIN_POOLED_WEIGHT = 1e-3  # of each feature, so that an empty mask pools the whole window
+NUM_VERDICTS = 2  # whether the subject is there, and whether it is mirrored
+LOGITS = ("mask_logits", "presence_logits", "mirrored_logits")
 SMALL_PERCENTILE = 5
 SCORE_MOMENTUM = 0.05
-MAX_TURNED_FAMILIARITY = 0.6  # with less, the subject may have turned round
-MIN_MIRRORED_GAIN = 1.6  # of the presence; a symmetric subject looks alike both ways
 
 ComputeMaps = Callable[[Tensor], Sequence[Tensor]]
 
@@ -39,6 +39,18 @@ def _mean_score(landmarks: Landmarks) -> Tensor:
     """Return the mean score (B,) of each image's landmarks."""
     score: Tensor = need(landmarks, "score", "bottlenecks/peak")
     return score.mean(dim=1)
+
+
+def _choose(is_first: Tensor, first: Landmarks, second: Landmarks) -> Landmarks:
+    """Return the first landmarks in some images (B,), and the second ones in the others."""
+
+    def choose(one: Tensor, other: Tensor) -> Tensor:
+        return torch.where(is_first.view(-1, *[1] * (one.ndim - 1)), one, other)
+
+    names = [each.name for each in fields(first) if isinstance(getattr(first, each.name), Tensor)]
+    chosen: dict[str, Any] = {n: choose(getattr(first, n), getattr(second, n)) for n in names}
+    extra = {name: choose(value, second.extra[name]) for name, value in first.extra.items()}
+    return replace(first, **chosen, extra=extra)
 
 
 def _connect_parts(wiring: Wiring) -> None:
@@ -55,9 +67,9 @@ class Student(BasePipeline):
     from the mask of the frame before, and search the whole frame when the subject is lost. So it
     needs no other network, but knows only the subject and the views that it was taught.
 
-    A subject that it has only seen facing one way is unfamiliar on its way back. ``predict`` then
-    looks at the mirrored image too, and takes those points if they are far clearer. An exported
-    file does not.
+    It also learns to tell its subject from the mirror image. If the subject has turned round and
+    looks like that image, ``predict`` finds the points in the mirrored window. An exported file
+    does not.
 
     The ``extra`` of its landmarks has ``mask`` (B, 1, H, W) and ``presence`` (B,), the probability
     that the window shows its subject.
@@ -107,14 +119,16 @@ class Student(BasePipeline):
         self.encoder, self.bottleneck = encoder, bottleneck
         self.calibration, self.min_mean_score = calibration, min_mean_score
         self._mirrored_order = flip_order(num_landmarks, flip_pairs)
-        self.subject_head = nn.Conv2d(feature_channels, MASK_UPSAMPLING**2 + 1, 3, padding=1)
+        self.subject_head = nn.Conv2d(
+            feature_channels, MASK_UPSAMPLING**2 + NUM_VERDICTS, 3, padding=1
+        )
         self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
         self.register_buffer("window_scale", torch.tensor(DEFAULT_CROP_SCALE))
         self.register_buffer("area_scale", torch.tensor(0.0))
         self.register_buffer("smallest_window", torch.tensor(0.0))
         self.register_buffer("usual_score", torch.tensor(1.0))
         self.infers = frozenset(nested("landmarks", bottleneck))
-        self.fills = self.infers | {"extra.mask_logits", "extra.presence_logits"}
+        self.fills = self.infers | {f"extra.{name}" for name in LOGITS}
 
     @property
     def calibrated(self) -> bool:
@@ -146,58 +160,50 @@ class Student(BasePipeline):
 
     def read_maps(self, maps: Tensor, subject_maps: Tensor, size: Sequence[int]) -> Outputs:
         """Return what the result of `compute_maps` says of images of this (height, width)."""
-        cells, presence_map = subject_maps[:, :-1], subject_maps[:, -1]
+        cells, verdicts = subject_maps.split((MASK_UPSAMPLING**2, NUM_VERDICTS), dim=1)
         mask_logits = F.pixel_shuffle(cells, MASK_UPSAMPLING)
         if mask_logits.shape[-2:] != tuple(size):
             mask_logits = F.interpolate(mask_logits, tuple(size), mode="bilinear")
-        # The presence judges what is masked, and not its surroundings.
-        weights = cells.detach().sigmoid().mean(dim=1) + MIN_POOLED_WEIGHT
-        presence_logits = (weights * presence_map).sum(dim=(1, 2)) / weights.sum(dim=(1, 2))
+        # These judge what is masked, and not its surroundings.
+        weights = cells.detach().sigmoid().mean(dim=1, keepdim=True) + MIN_POOLED_WEIGHT
+        pooled = (weights * verdicts).sum(dim=(2, 3)) / weights.sum(dim=(2, 3))
+        presence_logits, mirrored_logits = pooled.unbind(dim=1)
         landmarks: Landmarks = self.bottleneck(maps)
-        presence = self._measure_familiarity(landmarks) * presence_logits.sigmoid()
+        # The head has seen no other animal, but the heatmaps of one are vague.
+        familiarity = (_mean_score(landmarks) / self.usual_score).clamp(max=1).square()
+        presence = familiarity * presence_logits.sigmoid()
         subject = {"mask": mask_logits.sigmoid(), "presence": presence}
+        logits = mask_logits, presence_logits, mirrored_logits
         return Outputs(
             landmarks=replace(landmarks, extra={**landmarks.extra, **subject}),
-            extra={"mask_logits": mask_logits, "presence_logits": presence_logits},
+            extra=dict(zip(LOGITS, logits)),
         )
 
-    def look(self, images: Tensor, compute_maps: ComputeMaps, may_mirror: bool = True) -> Landmarks:
+    def look(self, images: Tensor, compute_maps: ComputeMaps) -> Landmarks:
         """Return what `predict` does for images (B, 3, H, W), with a faster `compute_maps`."""
         maps, subject_maps = compute_maps(images)
-        found: Landmarks = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
-        if may_mirror and (self._measure_familiarity(found) < MAX_TURNED_FAMILIARITY).any():
-            found = self._add_mirrored(found, images, compute_maps)
+        outputs = self.read_maps(maps, subject_maps, images.shape[-2:])
+        found: Landmarks = need(outputs, "landmarks")
+        is_turned = outputs.extra["mirrored_logits"] > 0
+        if not is_traced() and is_turned.any():
+            other = self._look_in_mirror(images, compute_maps)
+            is_better = is_turned & (other.extra["presence"] > found.extra["presence"])
+            found = _choose(is_better, other, found)
         if not self.calibrated:
             return found
         mass = mass_around(need(found, "prob"), found.xy)
         score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
         return replace(found, score=score.clamp_min(MIN_SCORE))
 
-    def _add_mirrored(self, found: Landmarks, images: Tensor, compute: ComputeMaps) -> Landmarks:
-        """Replace the landmarks of those unfamiliar images that are far clearer when mirrored."""
-        maps, subject_maps = compute(images.flip(-1))
+    def _look_in_mirror(self, images: Tensor, compute_maps: ComputeMaps) -> Landmarks:
+        """Return the landmarks of the mirrored images, at their places in the given ones."""
+        maps, subject_maps = compute_maps(images.flip(-1))
         maps = maps.flip(-1)[:, self._mirrored_order]
-        other = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
-        extra = {**other.extra, "mask": other.extra["mask"].flip(-1)}
-        is_better = extra["presence"] > MIN_MIRRORED_GAIN * found.extra["presence"]
-        is_better &= self._measure_familiarity(found) < MAX_TURNED_FAMILIARITY
-
-        def choose(mirrored: Tensor, own: Tensor) -> Tensor:
-            return torch.where(is_better.view(-1, *[1] * (own.ndim - 1)), mirrored, own)
-
-        fields = {
-            k: choose(getattr(other, k), getattr(found, k)) for k in ("xy", *self.bottleneck.fills)
-        }
-        return replace(
-            found, **fields, extra={k: choose(extra[k], v) for k, v in found.extra.items()}
-        )
-
-    def _measure_familiarity(self, landmarks: Landmarks) -> Tensor:
-        """Return a factor (B,) up to 1. The heatmaps of another animal or view are vague."""
-        return (_mean_score(landmarks) / self.usual_score).clamp(max=1).square()
+        found: Landmarks = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
+        return replace(found, extra={**found.extra, "mask": found.extra["mask"].flip(-1)})
 
     def _landmarks(self, images: Tensor) -> Landmarks:
-        return self.look(images, self.compute_maps, may_mirror=not is_traced())
+        return self.look(images, self.compute_maps)
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the group ``student``, and ``backbone`` with the encoder's pretrained weights."""

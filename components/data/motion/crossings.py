@@ -78,6 +78,9 @@ def pass_crossings(
         # The labelled frame shows each limb in one phase of a stride; now all phases are learned.
         heatmaps = tracker.match_tracks(follower.xy[:, torch.tensor(limbs)]).unbind(dim=1)
         follower.follow(limbs, heatmaps, runs, WALKING_COST)
+        # The first pair has had no guide so far, and may have strayed while it was hidden.
+        if len(limbs) > 1:
+            follower.follow(limbs, heatmaps, runs, WALKING_COST, is_sorted=True)
         follower.name_by_looks(limbs, runs)
         for point in np.ravel(limbs):
             for run in runs:
@@ -106,15 +109,26 @@ class _LimbFollower:
         self._swings = {pair[0]: measure_swing(xy[span, pair].numpy()) for pair in self._pairs}
 
     def follow(
-        self, limbs: Limbs, heatmaps: Sequence[Tensor], runs: Sequence[range], passing_cost: float
+        self,
+        limbs: Limbs,
+        heatmaps: Sequence[Tensor],
+        runs: Sequence[range],
+        passing_cost: float,
+        is_sorted: bool = False,
     ) -> None:
-        """Replace the tracks of two limbs, given a heatmap (T, G, G) for each of their pairs."""
+        """Replace the tracks of two limbs, given a heatmap (T, G, G) for each of their pairs.
+
+        With ``is_sorted``, all tracks already keep to their limbs, and guide the first pair too.
+        """
         for index, (pair, heatmap) in enumerate(zip(limbs, heatmaps)):
             places, matches = _find_peaks(heatmap + self._mask_penalty)
             labels = self._labels[:, pair]
             is_given = labels.isfinite().all(dim=-1)
             places[:, :2] = torch.where(is_given[..., None], labels, places[:, :2])
-            costs = F.pad(self._weigh_places(places, pair, limbs[:index], limbs), (0, 1))
+            costs = F.pad(
+                self._weigh_places(places, pair, limbs if is_sorted else limbs[:index], limbs),
+                (0, 1),
+            )
             only_own = FORBIDDEN * (1 - torch.eye(2, NUM_PEAKS + 1))
             costs = torch.where(is_given[..., None], only_own, costs)
             rewards = PEAK_REWARD * (matches - MIN_MATCH)

@@ -179,8 +179,7 @@ class Observer:
         parameter = next(self._student.parameters())
         pixels = torch.from_numpy(np.stack([expand_gray(crop) for crop in crops]))
         images = pixels.to(parameter.device).permute(0, 3, 1, 2).to(parameter.dtype) / 255
-        # The windows of a search are nearly all unfamiliar; its best ones are looked at again.
-        landmarks = self._student.look(images, self._compute_maps, may_mirror=len(windows) == 1)
+        landmarks = self._student.look(images, self._compute_maps)
         points = torch.cat((landmarks.xy, landmarks.score[..., None]), dim=-1).float().cpu().numpy()
         masks = (landmarks.extra["mask"][:, 0] > 0.5).cpu().numpy()
         presences = landmarks.extra["presence"].tolist()

@@ -27,6 +27,7 @@ WIDE_SHARE = 0.07  # the subject is somewhere in a wide window, as during a sear
 DECOY_SHARE = 0.1
 PASTED_SHARE = 0.4  # of the subject's views, which get another background
 OCCLUDED_SHARE = 0.15  # of the same
+TURNED_SHARE = 0.25  # of those with another background; they are mirrored, and teach no points
 
 SCALE_DEVIATION = 0.13  # of the logarithm of a window's side
 SHIFT_DEVIATION = 0.07  # in sides of the window
@@ -42,7 +43,7 @@ COLOUR_SHIFTS = (45, 90)  # grey levels, far more than another light gives
 MIN_SHOWN_SHARE = 0.6  # of the subject's area, in a view in which it counts as present
 MAX_ABSENT_SHARE = 0.1
 MIN_ALIASING_SCALE = 0.6  # a window that shrinks by more is drawn at twice the size first
-UNKNOWN = -1.0  # the presence of a subject that is partly in a view
+UNKNOWN = -1.0  # such as the presence of a subject that is partly in a view
 
 
 class _Window(NamedTuple):
@@ -101,7 +102,8 @@ class Views:
         """Return a random view of an example.
 
         Shapes: target, source (S, S, 3) uint8 RGB; keypoints (K, 2) in [-1, 1]; visible (K,), their
-            weights; finder_mask (S, S) from 0 to 1, or all -1; presence, 1, 0, or -1 if unclear.
+            weights; finder_mask (S, S) from 0 to 1, or all -1; presence and mirrored, each 1, 0,
+            or -1 if unclear.
         """
         window = self._jitter(self._around_subject(index), rng)
         shares = np.cumsum([ELSEWHERE_SHARE, WIDE_SHARE, DECOY_SHARE])
@@ -110,16 +112,25 @@ class Views:
             return self._draw_elsewhere(index, window, rng)
         if is_wide:
             window = self._widen(window, rng)
+        is_pasted = rng.random() < PASTED_SHARE
+        # Before its own background, that would tell whether the subject is mirrored.
+        has_sides = is_pasted and not is_decoy and np.nansum(self.examples[index].points[:, 2]) > 0
+        is_turned = has_sides and not self._mirror and rng.random() < TURNED_SHARE
+        window = window._replace(is_mirrored=window.is_mirrored or is_turned)
         view = self._cut(index, window)
         if is_decoy:
             self._disguise(view, rng)
-        if rng.random() < PASTED_SHARE:
+        if is_pasted:
             view[..., :3] = _blend(self._draw_background(rng), _tint(view, rng), view[..., 3])
         if rng.random() < OCCLUDED_SHARE:
             self._occlude(view, rng)
         item = self._to_item(_degrade(view, rng), index, window, presence=float(not is_decoy))
         if is_decoy:  # only the presence tells it from the subject
             item["finder_mask"][:] = NO_MASK
+        if has_sides:
+            item["mirrored"] = np.float32(is_turned)
+        if is_turned:  # a symmetric subject would have its points on the other side
+            item["keypoints"][:], item["visible"][:] = np.nan, 0
         return item
 
     def _draw_elsewhere(
@@ -215,6 +226,7 @@ class Views:
             "visible": np.where(is_shown, points[:, 2], 0).astype(np.float32),
             "finder_mask": view[..., 3].astype(np.float32) / WHITE,
             "presence": np.float32(presence),
+            "mirrored": np.float32(UNKNOWN),
         }
 
 

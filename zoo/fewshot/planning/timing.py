@@ -184,7 +184,7 @@ def _time_steps(
         "keypoints": torch.rand(num_keypoints, 2) - 0.5,
         "visible": torch.ones(num_keypoints),
         "finder_mask": torch.ones(size, size),
-        "presence": torch.ones(()),
+        **dict.fromkeys(("presence", "mirrored"), torch.ones(())),
         **extra,
     }
 
