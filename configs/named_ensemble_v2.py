@@ -1,4 +1,4 @@
-"""The default recipe of keypoint-zoo fit: named_ensemble, with settings for one to three labels.
+"""The recipe of keypoint-zoo fit for data without masks: named_ensemble, also for few labels.
 
 No paper. named_ensemble.py lists the parts of the model. A recipe that lacks the variables below
 gets these values. One label takes under four minutes on one core.

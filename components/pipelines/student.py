@@ -211,8 +211,7 @@ class Student(BasePipeline):
         pretrained = [each for each in backbone.parameters() if each.requires_grad]
         known = set(map(id, pretrained))
         [own] = super().parameter_groups().values()
-        groups = {self.main_group: [p for p in own if id(p) not in known], "backbone": pretrained}
-        return {name: group for name, group in groups.items() if group}
+        return {self.main_group: [p for p in own if id(p) not in known], "backbone": pretrained}
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
         """Take the skeleton, the window and the size of the subject from ``data.train``."""

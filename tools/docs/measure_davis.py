@@ -144,7 +144,7 @@ TASKS = {  # the function, its clips, the entry that holds its scores, and what 
     "masks": (measure_masks, TUNING_CLIPS + OTHER_CLIPS, "discovery-pose", "prepare video"),
     "landmarks": (measure_landmarks, CLIPS_WITH_JOINTS, "discovery-pose", "discovery_pose"),
     "student": (measure_student, CLIPS_WITH_JOINTS, "discovery-student", STUDENT),
-    "one-label": (measure_one_label, CLIPS_WITH_JOINTS, "named-ensemble-v2", "fit"),
+    "one-label": (measure_one_label, CLIPS_WITH_JOINTS, "named-student", "fit"),
 }
 
 

@@ -17,13 +17,12 @@ from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
 from registry.training.runner import train_and_evaluate
 from zoo._compat.label_tables import labelled_points
+from zoo.distillation.students import train_student
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.fewshot.labels.label_table import from_normalized, locate_frames, normalize, write_labels
 from zoo.fewshot.planning.stage_folders import (
     PSEUDO_LABELS_FILE,
     TRIALS_DIR,
-    train_stage_folder,
-    update_checkpoint_paths,
 )
 from zoo.fewshot.training.network_training import warn_if_fixed
 from zoo.fewshot.training.pseudo_labels import track_labels
@@ -56,7 +55,7 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
     """
     first_stage = first_stage or run_dir / FIRST_STAGE_DIR
     if not (first_stage / PSEUDO_LABELS_FILE).is_file():
-        train_stage_folder(load_config(cfg, {"train.measure_images": False}), first_stage)
+        train_student(load_config(cfg, {"train.measure_images": False}), first_stage)
         _write_pseudo_labels(cfg["data"]["train"], first_stage, first_stage / PSEUDO_LABELS_FILE)
     options = {"losses.annotated.deviation": SECOND_STAGE_SIGMA}
     _train_second_stage(cfg, run_dir, first_stage, SECOND_STAGE_ITERATION_RATIO, options)
@@ -87,8 +86,7 @@ def _train_second_stage(
         "train.iterations": math.ceil(iteration_ratio * cfg["train"]["iterations"]),
     }
     second_cfg = load_config(cfg, options)
-    update_checkpoint_paths(run_dir, second_cfg)
-    train_and_evaluate(second_cfg, run_dir, resume="auto", init_root=first_stage.parent)
+    train_student(second_cfg, run_dir, train_and_evaluate, init_root=first_stage.parent)
 
 
 def _write_pseudo_labels(dataset_cfg: Mapping[str, Any], run_dir: Path, out: Path) -> None:

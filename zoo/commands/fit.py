@@ -6,10 +6,11 @@
   keypoint-zoo predict work_dirs/mouse clip.mp4 --out results
 
 Trains a model that finds the animals in a frame, and your keypoints on each.
-It learns from your labels, and then from the unlabelled frames too. It uses the
-pretrained network DINOv2-small (88 MB, downloaded once); without that, it
-trains a smaller model. At the end, it says what error to expect, measured on
-labels that it kept out of training, and lists labels that may be wrong.
+For a video with masks of one subject, that is one fast network, which also
+gives the mask. Other data get an ensemble with DINOv2-small. Pretrained
+networks are downloaded once (103 MB); without them, it trains a smaller model.
+At the end, it says what error to expect, measured on labels that it kept out of
+training, lists labels that may be wrong, and says if legs seem exchanged.
 In a video, one labelled frame is enough to begin with. With fewer than four,
 it states no error, and names the frame that is best labelled next.
 
@@ -19,9 +20,10 @@ Ctrl-C keeps it. Repeat the command to resume, also after moving DATA and
 each core or visible GPU, up to four cores; --device cuda:N uses one GPU.
 
 For training, images are rotated in any direction unless the labels show an
-upright subject; --cfg-options rotation=180, or 15, overrides this. The config
-named_ensemble lists the model's parts. Replace one in a copy of that file
-(--config), or with an option such as model.prior=none.
+upright subject; --cfg-options rotation=180, or 15, overrides this. The configs
+named_student and named_ensemble list the models' parts. Replace one in a copy
+of such a file (--config). Most options, such as model.prior=none, are the
+ensemble's and select it, unless you also give --config named_student.
 """
 
 from __future__ import annotations
@@ -89,7 +91,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--config",
         metavar="FILE",
-        help="the recipe, which names every part and its training (default: named_ensemble_v2)",
+        help="the recipe, which names every part and its training (default: named_student "
+        "or named_ensemble_v2, by the data)",
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import json
+import math
 import shutil
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from components.data.formats.coco import read_coco, write_coco
-from components.data.formats.labels import Labels, make_labels
+from components.data.formats.coco import read_coco
+from components.data.formats.labels import Labels
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.store.reader import FrameStore, is_prepared
@@ -24,11 +26,18 @@ from registry.errors import ConfigError
 from registry.image_size import require_square
 from registry.instances import Detections
 from registry.io import checkpoint, provenance
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.runtime.progress import track_progress, write_line
 from registry.thresholds import THRESHOLDS_KEY
-from registry.type_aliases import Array
+from zoo.distillation.detectors import (
+    EMPTY_PREFIX,
+    OVERSAMPLING,
+    DetectorFrame,
+    train_detector,
+    write_frames,
+)
 from zoo.distillation.self_labels import SelfLabeller
+from zoo.fewshot.detection.frames import window_crops
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
 from zoo.inference.people import noun_of
@@ -36,15 +45,15 @@ from zoo.models.model import Model
 from zoo.recordings.frame import Frame
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording
-from zoo.training.part_training import discard_checkpoint, train_part, write_image_dataset
+from zoo.training.part_training import discard_checkpoint, write_image_dataset
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 NUM_FRAMES = 200  # that are labelled, from all over the recordings
 MIN_ANIMALS = 10  # in all of them together
 MAX_CROP_SHARE = 0.9  # of a frame's longer side; a larger crop shows that the frame is one already
 SINGLE_SHARE = 0.95  # of the frames have at most one animal, if the recording is of one
-OVERSAMPLING = 1.4  # frames are written this much larger than the detector sees them
-EMPTY_PREFIX, EMPTY_SHARE = "empty_", 0.1  # of the frames that show an arena without its animals
+EMPTY_SHARE = 0.1  # of the frames, which show an arena without its animals
+FRAMES_FILE = Path("frames", "instances.json")
 SUMMARY_FILE = "found.json"  # written last, so that its folder is complete
 DETECTOR_OUTPUTS = ("extra.center_logits", "extra.log_sides")  # which its losses read
 # The configs are made for new networks, and would erase what these ones know.
@@ -172,17 +181,17 @@ def _adapt_detector(
         "rotation": rotation,
         "single": node["single"],
         "model.detector": node,
-        "data.train.annotations": str((folder / "frames/instances.json").absolute()),
     }
     cfg = load_config("instance_detector", {**options, **DETECTOR_OPTIONS})
-    return train_part(cfg, folder / "detector", "detector", model.instance_detector.state_dict())
+    file = folder / FRAMES_FILE
+    return train_detector(cfg, file, folder / "detector", "detector", model.instance_detector)
 
 
 def _calibrate_presence(node: Mapping[str, Any], weights: Path, folder: Path) -> float | None:
     """Return ``min_presence`` of the adapted detector; None if no empty arena could be made."""
     if not (empty := sorted(folder.glob(f"frames/{EMPTY_PREFIX}*.png"))):
         return None
-    boxes = read_coco(folder / "frames/instances.json")
+    boxes = read_coco(folder / FRAMES_FILE)
     assert boxes.boxes is not None
     detector = build(node, "model.instance_detector", "detectors").eval()
     checkpoint.load_submodule(detector, checkpoint.load(weights), "instance_detector", str(weights))
@@ -213,28 +222,26 @@ def _write_labelled_images(
     model: Any, recordings: Sequence[Recording], folder: Path, size: int
 ) -> None:
     """Write crops with their sure points, reduced frames with their boxes, and the summary."""
-    for name in ("crops", "frames"):  # of an interrupted call
-        shutil.rmtree(folder / name, ignore_errors=True)
-    points, frames, detector = {}, list[tuple[Array, float]](), model.instance_detector
-    by_recording = defaultdict[SelfLabeller, list[int]](list)
-    for labeller, frame, labels in _label_frames(model, recordings):
-        by_recording[labeller].append(len(frames))
+    shutil.rmtree(folder / "crops", ignore_errors=True)  # of an interrupted call
+    points, sides, detector = {}, list[float](), model.instance_detector
+    by_recording = defaultdict[SelfLabeller, list[DetectorFrame]](list)
+    for number, (labeller, frame, labels) in enumerate(_label_frames(model, recordings)):
         assert labels.boxes is not None
-        centers = (labels.boxes[:, :2] + labels.boxes[:, 2:] / 2 - 0.5).astype(np.float32)
-        sides = labels.boxes[:, 2].astype(np.float32)
-        crops = labeller.detection.crop(frame, Detections(centers, sides, np.ones_like(sides)))
-        for row, crop in enumerate(crops):
+        own = window_crops(labels.boxes).astype(np.float32)
+        found = Detections(own[:, :2], own[:, 2], np.ones_like(own[:, 2]))
+        for row, crop in enumerate(labeller.detection.crop(frame, found)):
             assert crop.affine is not None
-            name = f"{len(frames):04d}_{row}.png"
+            name = f"{number:04d}_{row}.png"
             write_png(folder / "crops" / name, resize_by_halving(crop.image, size, size))
             points[name] = to_normalized(labels.xy[row], crop.affine)
         typical = labeller.zoom * detector.crop_sides[1]
         scale = min(OVERSAMPLING * detector.input_side / typical, 1.0)
         width, height = (max(round(scale * side), 1) for side in frame.image.shape[1::-1])
         reduced = resize_by_halving(frame.image, width, height)
-        write_png(folder / f"frames/{len(frames):04d}.png", reduced)
-        frames.append((labels.boxes, scale))
-    count = f"{len(points)} {noun_of(model).many} in {len(frames)} frames"
+        by_recording[labeller].append(DetectorFrame(reduced, window_crops(scale * labels.boxes)))
+        sides += labels.boxes[:, 2].tolist()
+    counts = np.array([len(frame.crops) for each in by_recording.values() for frame in each])
+    count = f"{len(points)} {noun_of(model).many} in {len(counts)} frames"
     if len(points) < MIN_ANIMALS:
         raise TooFewAnimalsError(
             f"the model is sure of only {count}, too few to adapt it. Give a longer recording, or "
@@ -245,40 +252,18 @@ def _write_labelled_images(
     write_image_dataset(
         {"image_size": size}, folder / "crops", folder / "crops.csv", names, points, xy
     )
-    counts = np.array([len(boxes) for boxes, _ in frames])
     usual = int(np.quantile(counts[counts > 0], 0.75))
     # In a frame with the usual number of animals, any other detection is taken to be false. Another
     # frame may hide an animal, which the detector must not learn as background.
-    complete = {t: scale * boxes for t, (boxes, scale) in enumerate(frames) if len(boxes) >= usual}
-    _write_boxes(folder / "frames", complete, by_recording.values())
-    sides = np.concatenate([boxes[:, 2] for boxes, _ in frames])
+    complete = [[f for f in each if len(f.crops) >= usual] for each in by_recording.values()]
+    empty = []
+    for frames in complete:
+        sample = [frames[i][:2] for i in evenly_spaced(len(frames), 2 * MAX_FRAMES)]
+        if (arena := erase_animals(sample)) is not None:
+            empty += [DetectorFrame(arena)] * math.ceil(EMPTY_SHARE * len(frames))
+    write_frames(chain(*complete, empty), (), folder / FRAMES_FILE)
     summary = {
         "crop_sides": np.percentile(sides, (2, 50, 98)).astype(float).round(1).tolist(),
         "single": bool(np.mean(counts <= 1) >= SINGLE_SHARE),
     }
-    with atomic_write(folder / SUMMARY_FILE) as temporary:
-        temporary.write_text(json.dumps(summary), encoding="utf-8")
-
-
-def _write_boxes(folder: Path, boxes: Mapping[int, Array], recordings: Iterable[list[int]]) -> None:
-    """Write the COCO file of frames with these boxes (N, 4), and of each recording's empty arena.
-
-    ``recordings`` lists the numbers of the frames of each.
-    """
-    files = [f"{t:04d}.png" for t, each in boxes.items() for _ in each]
-    rows = list(boxes.values())
-    for numbers in ([t for t in each if t in boxes] for each in recordings):
-        frames = [
-            (
-                read_image(folder / f"{t:04d}.png"),
-                np.column_stack((boxes[t][:, :2] + boxes[t][:, 2:] / 2, boxes[t][:, 2])),
-            )
-            for t in (numbers[i] for i in evenly_spaced(len(numbers), 2 * MAX_FRAMES))
-        ]
-        if (arena := erase_animals(frames)) is not None:
-            for t in numbers[:: round(1 / EMPTY_SHARE)]:
-                files.append(f"{EMPTY_PREFIX}{t:04d}.png")
-                rows.append(np.full((1, 4), np.nan))
-                write_png(folder / files[-1], arena)
-    labels = make_labels((), files, np.empty((len(files), 0, 2)), boxes=np.concatenate(rows))
-    write_coco(folder / "instances.json", labels)
+    write_json(folder / SUMMARY_FILE, summary)

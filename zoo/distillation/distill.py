@@ -36,13 +36,13 @@ from zoo.distillation.adaptation import (
     open_whole_frames,
     prepare_adaptation,
 )
-from zoo.distillation.resuming import reconcile_with_run
 from zoo.distillation.standalone import (
     CROPS_DIR,
     POINTS_FILE,
     build_standalone_config,
     prepare_data,
 )
+from zoo.distillation.students import train_student
 from zoo.inference.predictor import Predictor
 from zoo.inference.sources import crop_and_open
 from zoo.models.load import load
@@ -137,13 +137,12 @@ def distill(
             _keep_to_data(data, subject, out)
             with use_device(device):
                 _crop_as_teacher(model, data, out, subject)
-        return _train(reconcile_with_run(cfg, out), out, device)
+        return _train(cfg, out, device)
 
 
-def _train(cfg: Mapping[str, Any], out: Path, device: str | None) -> Job:
-    return train_and_evaluate(
-        cfg, out, resume="auto", device=device, init_root=out, command="distill"
-    )
+def _train(cfg: dict[str, Any], out: Path, device: str | None) -> Job:
+    options = {"device": device, "init_root": out, "command": "distill"}
+    return train_student(cfg, out, train_and_evaluate, **options)
 
 
 def _check_kind(out: Path, standalone: bool) -> None:
@@ -187,7 +186,7 @@ def _distill_standalone(
         _keep_to_data(data, subject, out)
         with use_device(device):
             prepare_data(model.to(select_device()), data, out, subject)
-        return _train(reconcile_with_run(cfg, out), out, device)
+        return _train(cfg, out, device)
 
 
 def _needs_crops(model: Model, data: Path, out: Path) -> bool:

@@ -75,32 +75,16 @@ def fit(
 ) -> FitResult:
     """Train a keypoint detector on a few labelled frames, and estimate its error.
 
-    What follows describes the recipe ``named_ensemble``, of which every part can be replaced.
+    For a video with masks of one subject, the model is a *student*: one fast network that also
+    finds and masks that subject (the recipe ``named_student``). For photographs, whole frames,
+    several animals and masks by motion, it is an ensemble of a U-Net, a head on DINOv2 and a
+    detector (``named_ensemble_v2``). "How fit works" in the manual describes both.
 
-    Two networks learn from the labels: ``named_frames`` on the pixels, and a head on the frozen
-    features of DINOv2-small. In later stages, both also learn from the pseudo-labels of the stage
-    before. If DINOv2 cannot be loaded, a line says so and only the pixel network is trained.
-    ``out`` holds a usable model as soon as the first network is trained, and then the best so far.
-
-    With fewer than 100 labels, the training is repeated without each of up to three folds, which
-    are whole recordings if several have labels, and else stretches of frames. With more, up to 50
-    are held out instead, and a long budget also fine-tunes the backbone. The held-out frames decide
-    how the networks are combined, and calibrate the scores. The pixel network alone is the result
-    if it is as good, or in videos nearly so.
-
-    One to three labelled frames of a video are first propagated to the frames around them. Nothing
-    is tested then, so the result has no errors, and names the frame that is best labelled next.
-
-    Unless whole frames are better, a detector first learns where the instances are in them, for
-    which the recordings must be in place. Label all instances of a frame.
-
-    Images are augmented with any rotation, unless the labelled frames show a subject that is always
-    or mostly upright, and are mirrored if the names or the poses allow it. A keypoint that is left
-    empty in a labelled frame is learned as hidden.
-
-    With folds, the expected error is the measured one, less what the held-out labels usually gain
-    (11 % for a third). It leaves out a keypoint in a fold that holds most of its labels, and scores
-    at most 50 evenly spaced crops of a fold.
+    Held-out labels give the expected error, and calibrate the scores. One to three labelled frames
+    of a video are first propagated to the frames around them. Nothing is tested then, so the result
+    has no errors, and names the frame that is best labelled next. A keypoint that is left empty in
+    a labelled frame is learned as hidden. ``out`` holds a usable model as soon as the first
+    network is trained, and then the best so far.
 
     Everything but the feature cache is written inside ``out``. Repeat the call to resume after an
     interruption, also after moving ``data`` and ``out``. The runs may use several processes, so a
@@ -123,7 +107,9 @@ def fit(
             ``train.iterations`` scales all trainings, and ``train.seed`` and ``train.amp`` apply to
             all.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
-        config: name or path of the recipe. Default: ``named_ensemble_v2``.
+        config: name or path of the recipe. Default: by the data, as above. Any option but
+            ``rotation``, ``flip_pairs``, ``train.iterations`` and ``train.seed`` selects the
+            ensemble, and ``init`` and ``plan`` keep their kind.
         minutes: the time that all calls for ``out`` may take together, on this device. A larger
             number continues a finished run. Default: a number of steps that follows from the
             labels and the kind of device.

@@ -70,7 +70,7 @@ def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, 
     *others, group = state["optimizer"]["param_groups"]
     # The parameters of the network on the pixels come first, and keep their moments.
     num_trained = sum(parameter.requires_grad for parameter in model.parameters())
-    last = {**group, "params": [*range(group["params"][0], num_trained)]}
+    last = {**group, "params": [*range(sum(len(each["params"]) for each in others), num_trained)]}
     optimizer = {**state["optimizer"], "param_groups": [*others, last]}
     weights = state["model"]
     names = [f"pipeline.{name}" for name, _ in model.named_buffers()]

@@ -19,9 +19,11 @@ from components.ops.warp import warp
 
 MIN_SIMILARITY = 0.6  # the cosine of two partners' features
 MIN_SWING = 0.15  # the usual greatest distance of two partners
-MAX_NEAREST_SHARE = 0.38  # their usual least distance, relative to that
+# Followed by their looks, two points that meet stay apart by a patch and a share of that distance.
+MEETING_GAP, MEETING_SHARE = 0.09, 0.26
 WIDEST_SHARE = 0.8  # of that greatest distance, from which they count as wide apart
-MAX_BODY_SHARE = 0.4  # of such frames, in which the mask covers the middle between them
+MAX_BODY_SHARE = 0.4  # of such frames, in which the body covers the middle between them
+MAX_LIMB_WIDTH = 2  # cells; a third leg between two others is no body
 LIMB_REACH = 0.35  # pairs whose middles are so near are on the same two limbs
 ORDER_WEIGHT = 15.0  # of a pair's squared distance, against its similarity
 GAP_WEIGHT = 0.15  # of background between two points, which shows that they are on two limbs
@@ -46,9 +48,11 @@ def find_meeting_pairs(xy: Tensor, on_mask: Tensor) -> tuple[Tensor, Tensor]:
     least, greatest = distances.nanquantile(xy.new_tensor([1 - USUAL_QUANTILE, USUAL_QUANTILE]), 0)
     middles = ((xy[:, :, None] + xy[:, None]) / 2).nan_to_num()
     is_apart = distances > WIDEST_SHARE * greatest
-    between = (warp(on_mask[:, None], middles, "border")[:, 0] * is_apart).sum(dim=0)
+    body = -F.max_pool2d(-on_mask, MAX_LIMB_WIDTH + 1, stride=1, padding=MAX_LIMB_WIDTH // 2)
+    between = (warp(body[:, None], middles, "border")[:, 0] * is_apart).sum(dim=0)
     is_open = between < MAX_BODY_SHARE * is_apart.sum(dim=0)
-    return is_open & (greatest > MIN_SWING) & (least < MAX_NEAREST_SHARE * greatest), greatest
+    do_meet = least < MEETING_GAP + MEETING_SHARE * greatest
+    return is_open & do_meet & (greatest > MIN_SWING), greatest
 
 
 def find_twins(looks: Tensor, on_mask: Tensor, pose: Tensor) -> Tensor:

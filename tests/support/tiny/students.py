@@ -92,7 +92,7 @@ def make_colour_student():
     head.weight.data.zero_()
     head.weight.data[:cells, :, 1, 1] = torch.eye(cells)
     head.weight.data[cells, :, 1, 1] = 0.4 / cells
-    head.bias.data = torch.tensor([0.0] * cells + [-1.8])
+    head.bias.data = torch.tensor([0.0] * cells + [-1.8, -9.0])
     student.usual_score.fill_(0.5)
     student.smallest_window.fill_(0.2)
     keypoints = dict(count=1, names=["eye"], edges=[], flip_pairs=[], semantics="discovered")

@@ -15,9 +15,10 @@ from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import annotated, prepare_walk
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
+from zoo.distillation import students
 from zoo.fewshot.evaluation.advice import limiting_factor, share_with_twice_the_labels
 from zoo.fewshot.evaluation.model_selection import select
-from zoo.fewshot.planning import sizes, stage_folders
+from zoo.fewshot.planning import sizes
 from zoo.fewshot.planning.budget import Budget, check_request
 from zoo.fewshot.planning.schedule import Schedule, Stage, StageMaker, StageScores
 from zoo.fewshot.planning.timing import StepTime, Timing
@@ -226,7 +227,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
     assert result.crops_per_second.keys() == {"heatmaps", "small"}
     assert not list((whole / "trials").glob("*without*"))
 
-    train = stage_folders.train
+    train = students.train
     for name, has_backbone in (("head", False), ("all", True), ("stage_3_all", True)):
 
         def stop(cfg, work_dir, name=name, **options):
@@ -235,7 +236,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
             return train(cfg, work_dir, **options)
 
         with monkeypatch.context() as patch:
-            patch.setattr(stage_folders, "train", stop)
+            patch.setattr(students, "train", stop)
             patch.setattr("zoo.training.part_training.train", stop)
             with pytest.raises(KeyboardInterrupt):
                 zoo.fit(data, stopped, options=TINY, plan=whole / "plan.json")

@@ -32,12 +32,12 @@ from zoo._compat import released_self_training
 from zoo._compat.released_fit import find_failed_trials
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
+from zoo.distillation import students
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.fewshot.evaluation.cross_validation import mask_unlearnable, mean_baseline_errors
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.labels.label_table import from_normalized, normalize, open_labelled
-from zoo.fewshot.planning import stage_folders
 from zoo.fewshot.planning.config_options import default_options, rotation_spread
 from zoo.fewshot.training.pseudo_labels import track_labels
 
@@ -354,7 +354,7 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
 def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
     old, new = tmp_path / "old", tmp_path / "new"
     shutil.copytree(fitted.folder.with_name("set"), old / "set")
-    train = stage_folders.train
+    train = students.train
 
     def stop_before_the_last_stage(cfg, work_dir, **options):
         if work_dir.name == "all":
@@ -362,7 +362,7 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
         return train(cfg, work_dir, **options)
 
     with monkeypatch.context() as patch:
-        patch.setattr(stage_folders, "train", stop_before_the_last_stage)
+        patch.setattr(students, "train", stop_before_the_last_stage)
         with pytest.raises(KeyboardInterrupt):
             zoo.fit(old / "set", old / "named", options=TINY)
     (old / "named/trials/first_all/learned.csv").unlink()  # as if the first stage had been stopped
@@ -402,7 +402,7 @@ def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_pat
     state = checkpoint.load(run / "last.pth")
     checkpoint.save({**state, "config": json.dumps(cfg)}, run / "last.pth")
     assert main(["evaluate", str(run), "--without-labels"]) == 0
-    monkeypatch.setattr(stage_folders, "train", lambda *_, **__: pytest.fail("trained again"))
+    monkeypatch.setattr(students, "train", lambda *_, **__: pytest.fail("trained again"))
     result = zoo.fit(project / "set", run, options=SMALL)
     assert result.expected_error == before.expected_error
     torch.testing.assert_close(zoo.load(run).state_dict(), weights, atol=0, rtol=0)

@@ -12,12 +12,8 @@ from torch.nn import functional as F
 import zoo
 from components.data.formats.detect_format import read_labels
 from components.data.motion.keyframe_choice import select_around
-from components.data.motion.keypoint_propagation import (
-    GRID_SIZE,
-    Transition,
-    estimate_transition,
-    propagate_keypoints,
-)
+from components.data.motion.keypoint_propagation import propagate_keypoints
+from components.data.motion.point_tracker import GRID_SIZE, Transition, estimate_transition
 from components.data.store.reader import FrameStore
 from components.ops.grid import plane
 from registry.errors import ConfigError

@@ -9,12 +9,15 @@ import torch
 from PIL import Image
 
 import zoo
+from components.bottlenecks.peak import Peak
 from components.data.students.following import Observer
+from components.pipelines.student import Student
 from registry.findings import collect_findings
 from tests.support.tiny.students import (
     EYE,
     FPS,
     SIZE,
+    Colours,
     disc,
     draw,
     iou,
@@ -226,3 +229,26 @@ def test_an_exported_file_has_the_mask_and_the_presence(model, tmp_path):
     _, _, mask, presence = torch.export.load(exported.path).module()(images)
     assert iou(mask[0, 0].numpy() > 0.5, disc((32, 32))[:64, :64]) > 0.9
     assert presence.item() > 0.9
+
+
+def test_sides_change_places_when_a_turned_subject_is_seen_in_the_mirror():
+    student = Student(
+        encoder=Colours(),
+        bottleneck=Peak(),
+        num_landmarks=2,
+        feature_channels=16,
+        flip_pairs=[(0, 1)],
+    )
+    student.usual_score.fill_(0.5)
+
+    def compute_maps(images):
+        """Know a subject only with its red spot left of its green one."""
+        is_turned = images[:, 0, :, 8:].sum(dim=(1, 2)) > 0
+        subject_maps = torch.full((len(images), 18, 4, 4), 5.0)
+        subject_maps[~is_turned, -1] = -5
+        return 20 * images[:, :2] * ~is_turned[:, None, None, None], subject_maps
+
+    image = torch.zeros(3, 16, 16)
+    image[0, 4, 3] = image[1, 8, 11] = 1
+    xy = 8 * (student.look(torch.stack((image, image.flip(-1))), compute_maps).xy + 1) - 0.5
+    assert xy.round().tolist() == [[[3, 4], [11, 8]], [[4, 8], [12, 4]]]

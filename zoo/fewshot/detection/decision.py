@@ -21,7 +21,7 @@ from registry.runtime.progress import log_to, write_line
 from registry.thresholds import THRESHOLDS_KEY
 from registry.type_aliases import Array
 from zoo.fewshot.detection.crops import InstanceCrops
-from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, train_detector
+from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, fit_detector
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
@@ -143,7 +143,7 @@ def learn_detector(
                 ):
                     return None
             empty = collect_empty_images(store, frames, targets)
-            config, weights = train_detector(
+            config, weights = fit_detector(
                 recipe, store, frames, targets, folder, initial, iterations, empty
             )
             about = {"detector": config, "new_crops": needs_crops, "labels": digest}

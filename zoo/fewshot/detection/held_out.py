@@ -23,7 +23,7 @@ from registry.runtime.progress import track_progress
 from registry.thresholds import DEFAULT_THRESHOLDS
 from registry.type_aliases import Array
 from zoo.fewshot.detection.crops import crop_prefix
-from zoo.fewshot.detection.detector_training import Targets, build_detector, train_detector
+from zoo.fewshot.detection.detector_training import Targets, build_detector, fit_detector
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
@@ -93,7 +93,7 @@ def held_out_boxes(
         for learned, tested in halves(keys):
             shutil.rmtree(folder / RUN_DIR, ignore_errors=True)  # short, so it begins again
             half, steps = {key: targets[key] for key in learned}, ITERATION_SHARE * iterations
-            trained = train_detector(recipe, store, frames, half, folder / RUN_DIR, initial, steps)
+            trained = fit_detector(recipe, store, frames, half, folder / RUN_DIR, initial, steps)
             found |= _detect(build_detector(*trained), store, {key: frames[key] for key in tested})
         shutil.rmtree(folder / RUN_DIR, ignore_errors=True)
         rows = [found[key].round(2).tolist() for key in keys if key in found]

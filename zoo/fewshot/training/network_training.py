@@ -14,9 +14,10 @@ from registry import plugins
 from registry.config.loader import load_config
 from registry.findings import Finding, warn
 from registry.runtime.progress import log_to, write_line
+from zoo.distillation.students import train_student
 from zoo.fewshot.labels.label_table import single_poses
 from zoo.fewshot.planning.plan import Run, Runs
-from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE, train_stage_folder
+from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE
 from zoo.fewshot.recipe import FEATURES, PIXELS
 from zoo.fewshot.training.assembly import Assembler
 from zoo.fewshot.training.head_training import train_head, write_images
@@ -102,4 +103,4 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
         if run.cfg["losses"].get("annotated"):
             options["losses.annotated.deviation"] = plan.recipe.cfg["self_training_deviation"]
     cfg = plan.refine(load_config(run.cfg, options), stage)
-    train_stage_folder(cfg, run.folder(stage), trial_step=run.fold is None)
+    train_student(cfg, run.folder(stage), trial_step=run.fold is None)

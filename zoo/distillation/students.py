@@ -1,23 +1,44 @@
-"""Let a run of ``distill`` resume after its folder or its data have moved, or after an upgrade."""
+"""Train the keypoint networks of ``fit`` and ``distill``, and resume them after a move."""
 
 from __future__ import annotations
 
+import filecmp
 import json
+from collections.abc import Callable
 from itertools import product
 from pathlib import Path
 from typing import Any
 
+from components.data.store.reader import STORE_FILE, is_prepared
 from registry._compat.configs import translate_tree
 from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.framing import unwrap_node
 from registry.io import checkpoint, provenance
+from registry.training.job import Job
+from registry.training.runner import train
+from registry.training.work_dir import lock_work_dir
 from zoo.models.metadata import inference_config
 from zoo.moved_projects import PATH_KEYS, SPLITS
 
+Runner = Callable[..., Job]
 
-def reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
+
+def train_student(
+    cfg: dict[str, Any], folder: Path, run: Runner | None = None, **options: Any
+) -> Job:
+    """Train a resolved config, or resume that, also after its project has moved or an upgrade.
+
+    ``run`` is the runner's ``train`` unless another function is given, and gets the ``options``.
+
+    Raises:
+        ConfigError: the data at new paths are not those that the run has learned from.
+    """
+    return (run or train)(_reconcile_with_run(cfg, folder), folder, resume="auto", **options)
+
+
+def _reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
     """Remove the differences between a config and the run in ``out`` that do not affect training.
 
     The checkpoint is given the present paths of its data.
@@ -25,9 +46,6 @@ def reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
     Returns:
         The config, with the run's spelling of the model. A later release may have added arguments
         to the teacher, whose defaults the config spells out.
-
-    Raises:
-        ConfigError: the data at the new paths are not those that the run has learned from.
     """
     if not (file := out / "last.pth").is_file():
         return cfg
@@ -37,16 +55,23 @@ def reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
     has_moved = any(old.get(key) != new.get(key) for key in PATH_KEYS)
     # Without recorded digests, only the old path tells other data from data that have moved.
     is_checked = bool(provenance.read_record(out).get("inputs"))
-    if has_moved and "root" in old and (is_checked or not Path(old["root"]).exists()):
+    if has_moved and "root" in old and (is_checked or _is_gone_or_same(old["root"], new["root"])):
         inputs = digest_training_data(LazyDatasets(parse_section(cfg, "data")), out)
         provenance.check_unchanged(out, inputs, "Give another --out.")
         for split, key in product(SPLITS, PATH_KEYS):
             stored: Any = unwrap_node(saved["data"].get(split))
             if stored and key in (present := unwrap_node(cfg["data"].get(split))):
                 stored[key] = present[key]
-        checkpoint.save({**state, "config": json.dumps(saved)}, file)
+        with lock_work_dir(out):
+            checkpoint.save({**state, "config": json.dumps(saved)}, file)
     model = translate_tree(saved["model"])
     return {**cfg, "model": model} if _spelled_out(model) == _spelled_out(cfg["model"]) else cfg
+
+
+def _is_gone_or_same(old: str, new: str) -> bool:
+    if is_prepared(old) and is_prepared(new):
+        return filecmp.cmp(Path(old, STORE_FILE), Path(new, STORE_FILE), shallow=False)
+    return not Path(old).exists()
 
 
 def _spelled_out(model: dict[str, Any]) -> Any:

@@ -1,0 +1,161 @@
+"""`fit` trains a student on a video with masks, and keeps the ensemble for everything else."""
+
+import json
+import shutil
+
+import cv2
+import numpy as np
+import pytest
+
+import zoo
+from components.data.store.reader import FrameStore
+from components.diagnostics.exchanges import Exchange
+from registry.errors import ConfigError
+from registry.io.downloads import MissingWeightsError
+from tests.support.tiny.students import (
+    EYE,
+    IMAGE_SIZE,
+    LIGHT_UNET,
+    disc,
+    draw,
+    iou,
+    make_colour_student,
+    save_clip,
+)
+from zoo.cli import main
+from zoo.fewshot import settings
+from zoo.fewshot.evaluation import conclusion
+from zoo.fewshot.labels.next_frame import least_confident
+from zoo.fewshot.planning.recipe_choice import choose_recipe
+from zoo.fewshot.planning.schedule import Schedule, Stage
+
+LENGTH = 40
+STUDENT, ENSEMBLE = "named_student", "named_ensemble_v2"
+TINY = {
+    "image_size": IMAGE_SIZE,
+    "width": LIGHT_UNET["width"],
+    "model.encoder": {**LIGHT_UNET, "num_landmarks": 2},
+    "rotation": 15,
+    "train.lr": 0.02,
+}
+
+
+def walk(t):
+    return 30 + 4 * t, 50 + t % 7
+
+
+def write_labels(file, frames, offset=EYE):
+    rows = [
+        f"clip/{t:06d},{','.join(map(str, (*walk(t), *np.add(walk(t), offset))))}" for t in frames
+    ]
+    file.write_text("\n".join(["file,body_x,body_y,eye_x,eye_y", *rows]))
+    return file
+
+
+@pytest.fixture(scope="module")
+def data(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("walk")
+    (folder / "masks").mkdir()
+    for t in range(LENGTH):
+        cv2.imwrite(str(folder / f"masks/{t:05d}.png"), 255 * disc(walk(t)).astype(np.uint8))
+    clip = save_clip(folder / "clip.mp4", draw(walk, LENGTH))
+    return zoo.prepare(clip, folder / "set", masks=folder / "masks", size=64).folder
+
+
+@pytest.fixture
+def choose(data, tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "try_to_build", lambda node: (None, None))
+
+    def run(options=(), initial=None, plan=None, root=data, offset=EYE):
+        labels = write_labels(tmp_path / "labels.csv", [3], offset)
+        store = FrameStore(root, annotations=str(labels))
+        return choose_recipe(store, tmp_path / "out", dict(options), initial, plan)
+
+    return run
+
+
+def test_the_student_is_chosen_for_a_masked_subject_unless_an_option_is_the_ensembles(choose):
+    assert choose() == choose({"rotation": 15, "train.iterations": 9}) == STUDENT
+    assert choose({"model.prior": None}) == choose({"train.lr": 0.1}) == ENSEMBLE
+
+
+def test_whole_frames_and_points_beyond_the_crops_get_the_ensemble(choose, data, tmp_path):
+    whole = zoo.prepare(
+        data.parent / "clip.mp4", tmp_path / "whole", options={"autocrop": False}
+    ).folder
+    assert choose(root=whole) == choose(offset=(90, 0)) == ENSEMBLE
+
+
+def test_a_folder_a_plan_and_an_initial_model_keep_their_kind(choose, tmp_path):
+    assert choose({"train.lr": 0.1}, initial=make_colour_student()) == STUDENT
+    Schedule([Stage(1, 1, 1)]).save(tmp_path)
+    assert choose(plan=tmp_path / "plan.json") == ENSEMBLE
+    (tmp_path / "out/trials/first_all").mkdir(parents=True)
+    (tmp_path / "out/trials/first_all/last.pth").touch()
+    assert choose() == ENSEMBLE
+
+
+def test_without_its_weights_the_ensemble_is_announced(choose, monkeypatch, capsys):
+    monkeypatch.setattr(settings, "try_to_build", lambda _: (None, MissingWeightsError("offline")))
+    assert choose() == ENSEMBLE
+    assert "in place of the student: offline" in capsys.readouterr().err
+
+
+def test_a_frame_with_a_mask_is_asked_for_however_low_its_scores_are():
+    scores = np.array([[0.9], [0.1], [0.6], [0.8]])
+    assert least_confident(scores, np.array([True, True, True, True])) == 1
+    assert least_confident(scores, np.array([True, False, True, True])) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_labels_give_a_student_with_masks_that_follows_the_way_back(data, tmp_path):
+    labels = write_labels(tmp_path / "labels.csv", range(0, LENGTH, 7))
+    options = TINY | {"train.iterations": 400, "fold_ratio": 0.05}
+    result = zoo.fit(data, tmp_path / "out", labels=labels, config=STUDENT, options=options)
+    assert (result.has_detector, result.num_held_out) == (True, 6)
+    assert not result.exchanged_keypoints
+    assert result.load().calibrated
+
+    frames = draw(walk, 12)
+    clip = save_clip(tmp_path / "back.mp4", [*frames, *(frame[:, ::-1] for frame in frames)])
+    tracks = zoo.predict(result.folder, clip)
+    eyes = np.array([np.add(walk(t), EYE) for t in range(12)])
+    expected = np.concatenate((eyes, eyes * (-1, 1) + (frames[0].shape[1] - 1, 0)))
+    assert np.nanmedian(np.abs(tracks.xy[:12, 0, 1] - expected[:12])) < 2
+    assert np.nanmedian(np.abs(tracks.xy[12:, 0, 1] - expected[12:])) < 2
+    assert iou(tracks.masks[5][0], disc(walk(5))) > 0.8
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_summaries")
+def test_a_student_resumes_after_a_move_and_is_continued_with_more_labels(
+    data, tmp_path, monkeypatch, capsys
+):
+    project = tmp_path / "project"
+    shutil.copytree(data, project / "set")
+    write_labels(project / "set/points.csv", range(0, LENGTH, 10))
+    options = [f"{key}={value}" for key, value in (TINY | {"train.iterations": 2}).items()]
+
+    def fit(folder, *words):
+        args = ["fit", str(folder / "set"), "--config", STUDENT, *map(str, words)]
+        return main([*args, "--cfg-options", *options])
+
+    assert fit(project, "--out", project / "out") == 0
+    moved = project.rename(tmp_path / "moved")
+    monkeypatch.setattr(conclusion, "find_exchanges", lambda *_: [Exchange(0, 1, 5)])
+    capsys.readouterr()
+    assert fit(moved, "--out", moved / "out") == 0
+    printed = capsys.readouterr().out
+    assert "exchanged after they cross. It shows in body and eye." in printed
+    assert "Label the frame clip/000005 next" in printed
+    assert (moved / "out/next_frame.txt").read_text() == "clip/000005"
+    with pytest.raises(ConfigError, match="another `config`"):
+        zoo.fit(
+            moved / "set", moved / "out", config=ENSEMBLE, options={"model.feature_encoder": None}
+        )
+
+    write_labels(moved / "set/points.csv", range(0, LENGTH, 5))
+    assert fit(moved, "--init", moved / "out", "--out", moved / "more") == 0
+    cfg = json.loads((moved / "more/config.json").read_text())
+    assert cfg["train"]["init"] == {"encoder": "init", "subject_head": "init"}

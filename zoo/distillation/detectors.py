@@ -1,0 +1,67 @@
+"""Train a detector on whole frames, whether a person or a model has labelled them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+from torch import nn
+
+from components.data.formats.coco import write_coco
+from components.data.formats.labels import make_labels
+from components.data.media.resize import resize_by_halving
+from components.visualization.images import write_png
+from registry.config.loader import load_config
+from registry.type_aliases import Array
+from zoo.training.part_training import Weights, train_part
+
+OVERSAMPLING = 1.4  # frames are written this much larger than the detector sees them
+EMPTY_PREFIX = "empty_"  # of the files that show no animal
+NO_CROPS = np.empty((0, 3))
+
+
+class DetectorFrame(NamedTuple):
+    """A whole frame (H, W, 3) uint8, whose positions are in its pixels.
+
+    Attributes:
+        crops, ignored: centre x, centre y and side (N, 3) of the crops to learn, and to ignore.
+        poses: (N, J, 2) of the first crops, if their keypoints are known.
+    """
+
+    image: Array
+    crops: Array = NO_CROPS
+    ignored: Array = NO_CROPS
+    poses: Sequence[Array] | Array = ()
+
+
+def write_frames(
+    frames: Iterable[DetectorFrame], names: Sequence[str], file: Path, scale: float = 1.0
+) -> None:
+    """Replace the folder of a COCO file by resized frames, and that file with their crops."""
+    shutil.rmtree(file.parent, ignore_errors=True)  # an interrupted call may have had other labels
+    unknown, rows = np.full((len(names), 2), np.nan), list[tuple[Any, ...]]()
+    for number, (image, crops, ignored, poses) in enumerate(frames, 1):
+        size = [max(round(scale * side), 1) for side in image.shape[1::-1]]
+        factors = np.divide(size, image.shape[1::-1])
+        name = f"{'' if len(crops) + len(ignored) else EMPTY_PREFIX}{number}.png"
+        write_png(file.with_name(name), resize_by_halving(image, *size))
+        if name.startswith(EMPTY_PREFIX):
+            rows.append((name, size, [np.nan] * 4, unknown, False))
+        for index, (*center, side) in enumerate((*crops, *ignored)):
+            corner = np.add(center, 0.5) * factors - scale * side / 2
+            xy = (poses[index] * factors).round(2) if index < len(poses) else unknown
+            rows.append((name, size, [*corner, *[scale * side] * 2], xy, index >= len(crops)))
+    files, sizes, boxes, points, is_crowd = zip(*rows)
+    fields: dict[str, Any] = {"boxes": np.array(boxes, float), "is_crowd": np.array(is_crowd)}
+    write_coco(file, make_labels(names, files, np.stack(points), sizes=sizes, **fields))
+
+
+def train_detector(
+    cfg: Mapping[str, Any], file: Path, folder: Path, part: str, initial: nn.Module | None
+) -> Weights:
+    """Return the weights of the module ``part`` of a config that has learned `write_frames`."""
+    cfg = load_config(cfg, {"data.train.annotations": str(file.absolute())})
+    return train_part(cfg, folder, part, None if initial is None else initial.state_dict())
