@@ -59,18 +59,21 @@ def find_exchanges(xy: Array, masks: Sequence[Array | None], trusted: int = 0) -
     exchanges = []
     # A hind foot also comes near the forefoot, but gets farther from it than from its partner.
     for pair in sorted(pairs, key=lambda pair: float(greatest[pair[0], pair[1]])):
-        if taken.isdisjoint(pair):
+        if not taken.isdisjoint(pair):
+            continue
+        own = xy[:, pair]
+        axis, acceleration = measure_swing(own)
+        peaks = Peaks(own, np.full(own.shape[:2], POINT_REWARD), np.zeros((len(own), 2, 3)))
+        followed = track_pair(peaks, axis, acceleration)
+        if count_meetings(followed, axis)[1] >= MIN_EXCHANGES:
             taken.update(pair)
-            if (frame := _find_wrong_frame(xy[:, pair], trusted)) is not None:
+            if (frame := _find_wrong_frame(own, followed, axis, trusted)) is not None:
                 exchanges.append(Exchange(pair[0], pair[1], frame))
     return exchanges[::-1]
 
 
-def _find_wrong_frame(xy: Array, trusted: int) -> int | None:
+def _find_wrong_frame(xy: Array, followed: Array, axis: Array, trusted: int) -> int | None:
     """Return where two points (T, 2, 2) are most clearly exchanged, if they often are."""
-    axis, acceleration = measure_swing(xy)
-    peaks = Peaks(xy, np.full(xy.shape[:2], POINT_REWARD), np.zeros((len(xy), 2, 3)))
-    followed = track_pair(peaks, axis, acceleration)
     own_lead, lead = ((each[:, 0] - each[:, 1]) @ axis for each in (xy, followed))
     frames = np.flatnonzero(np.abs(lead) > np.nanmedian(np.abs(lead)) / 2)
     if len(frames) < MIN_DURATION:

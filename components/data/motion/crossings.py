@@ -145,7 +145,8 @@ class _LimbFollower:
             for run in runs
         ]
         meetings, passes = np.sum(counts, axis=0)
-        return bool(passes > len(limbs) and passes >= MIN_PASSING_SHARE * meetings)
+        # One pass is discounted, since the legs of a gallop meet only a few times, and by chance.
+        return bool(passes - 1 >= MIN_PASSING_SHARE * meetings)
 
     def name_by_looks(self, limbs: Limbs, runs: Sequence[range]) -> None:
         """Exchange two limbs in those runs without a label in which each looks like the other."""

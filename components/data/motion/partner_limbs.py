@@ -13,7 +13,7 @@ from scipy.sparse.csgraph import connected_components
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.motion.pair_tracking import MIN_SEPARATION, USUAL_QUANTILE
+from components.data.motion.pair_tracking import APART_SHARE, MIN_SEPARATION, USUAL_QUANTILE
 from components.ops.grid import plane
 from components.ops.warp import warp
 
@@ -51,7 +51,7 @@ def find_meeting_pairs(xy: Tensor, on_mask: Tensor) -> tuple[Tensor, Tensor]:
     body = -F.max_pool2d(-on_mask, MAX_LIMB_WIDTH + 1, stride=1, padding=MAX_LIMB_WIDTH // 2)
     between = (warp(body[:, None], middles, "border")[:, 0] * is_apart).sum(dim=0)
     is_open = between < MAX_BODY_SHARE * is_apart.sum(dim=0)
-    do_meet = least < MEETING_GAP + MEETING_SHARE * greatest
+    do_meet = least < (MEETING_GAP + MEETING_SHARE * greatest).minimum(APART_SHARE * greatest)
     return is_open & do_meet & (greatest > MIN_SWING), greatest
 
 
