@@ -1,8 +1,8 @@
 """The recipe of keypoint-zoo fit for a video with masks of one subject: one fast network.
 
 No paper. It is the network of discovery_student.py, which also finds and masks its subject, and
-named_student_frames.py trains it. Variables that are not set here have the values of
-named_ensemble_v2.py. Ten labels take about four minutes on one core.
+named_student_frames.py trains it. named_ensemble.py and named_ensemble_v2.py explain the
+variables. Ten labels take about four minutes on one core.
 """
 
 # keypoint-zoo fit derives these from the labels, unless you change them.
@@ -14,7 +14,12 @@ flip_pairs = ()
 image_size = 128
 width = 24
 fold_ratio = 0.65
+min_labels_for_split = 100
+num_unlabelled = 200
+self_training_ratio = 0.4
 propagation_frames = 96
+propagation_layers = (11,)
+propagation_input_size = 336
 propagation_ratio = 1.0
 
 model = dict(

@@ -20,7 +20,7 @@ model = dict(flip_pairs=flip_pairs)
 losses = dict(
     points=dict(deviation=0.035),
     subject=dict(weight=1.5),  # masks often lack a leg, whose labels must count for more
-    hidden=dict(type="losses/hidden"),
+    hidden=dict(type="losses/hidden", skip_unlabelled=True),
 )
 data = dict(
     train=dict(
@@ -32,6 +32,7 @@ data = dict(
             labelled_only=True,
             pair="same",
         ),
+        max_frames=100_000,  # no label is left out
         mask_frames=60,
         points_ratio=8.0,
     ),

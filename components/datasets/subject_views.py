@@ -99,9 +99,11 @@ class SubjectViews(MapStyleDataset):
         indices = evenly_spaced(len(frame_dataset), max_frames)
         locate = cast(Any, frame_dataset)._locate
         self._items: dict[FrameId, int | None] = {locate(i): i for i in indices}
+        # A label shows that the subject is there, even if the finder was unsure.
+        trusted = set() if getattr(frame_dataset, "pseudo_labelled", False) else set(self._items)
         for frame in evenly_spaced(int(store.lengths.sum()), mask_frames):
             self._items.setdefault(frames._locate_frame(frame), None)
-        self._places = select_sure(store, list(self._items))
+        self._places = select_sure(store, list(self._items), trusted)
         if not self._places:
             raise ValueError(NEEDS_MASKS)
         with_points = [place for place in self._places if self._items[place] is not None]

@@ -17,15 +17,15 @@ from registry.roles import LOSSES
 class Hidden(nn.Module):
     """weight * mean over keypoints of how peaked the map of a hidden keypoint is.
 
-    A keypoint is hidden if it lies outside the image, or has no label although others have one.
-    Without this loss its map is never trained, and has a sharp peak on something else. The measure
-    is the Renyi divergence of order 2 from the uniform map, which lowers the peaks and hardly
-    reorders them.
+    A keypoint is hidden if it lies outside the image or has no label. Without this loss its map is
+    never trained, and has a sharp peak on something else. The measure is the Renyi divergence of
+    order 2 from the uniform map, which lowers the peaks and hardly reorders them.
 
     Args:
         weight: loss weight.
         probabilities: for each keypoint, how likely a missing label means that it is hidden, rather
             than unknown; 1 for all if empty.
+        skip_unlabelled: leave out images without any label, such as those that teach only a mask.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
@@ -34,10 +34,18 @@ class Hidden(nn.Module):
     """
 
     reads = ("landmarks.prob", "batch.keypoints", "batch.visible")
+    skip_unlabelled = False  # for pickles of earlier releases
 
-    def __init__(self, *, weight: float = 0.3, probabilities: Sequence[float] = ()) -> None:
+    def __init__(
+        self,
+        *,
+        weight: float = 0.3,
+        probabilities: Sequence[float] = (),
+        skip_unlabelled: bool = False,
+    ) -> None:
         super().__init__()
         self.weight, self.probabilities = weight, tuple(probabilities)
+        self.skip_unlabelled = skip_unlabelled
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob", "bottlenecks/peak"))
@@ -50,7 +58,8 @@ class Hidden(nn.Module):
             )
         if_missing = constant(self.probabilities or 1.0, prob)
         hidden = (1 - visible) * torch.where(xy.isnan().any(dim=-1), if_missing, 1.0)
-        hidden = hidden * xy.isfinite().flatten(1).any(dim=1, keepdim=True)
+        if self.skip_unlabelled:
+            hidden = hidden * xy.isfinite().flatten(1).any(dim=1, keepdim=True)
         divergence = (prob.square().sum(dim=(-2, -1)) * prob[0, 0].numel()).log()
         loss: Tensor = self.weight * (hidden * divergence).mean()
         return loss

@@ -47,6 +47,8 @@ LATER_ENTRIES = {
     "factorized-mafl",
     "keypointgan-gestures",
     "named-ensemble-v2",
+    "named-student",
+    "named-student-frames",
     "subject-student",
     *(f"{name}-photos" for name in _ON_PHOTOS),
 }

@@ -168,13 +168,13 @@ def _describe_untested(result: FitResult) -> list[str]:
 def _describe_next_frame(result: FitResult, data: Sequence[str]) -> list[str]:
     from registry.runtime import shell
 
-    if result.next_frame is None:
-        return []
     lines, reason = [], "the model is unsure"
     if result.exchanged_keypoints:
         pairs = "; ".join(" and ".join(pair) for pair in result.exchanged_keypoints)
         lines = ["", f"Partner limbs seem to be exchanged after they cross. It shows in {pairs}."]
         reason = "they seem to be on the wrong limbs"
+    if result.next_frame is None:
+        return lines
     return [
         *lines,
         f"Label the frame {result.next_frame} next, in which {reason}. To open it:",

@@ -35,20 +35,22 @@ def train_student(
     Raises:
         ConfigError: the data at new paths are not those that the run has learned from.
     """
-    return (run or train)(_reconcile_with_run(cfg, folder), folder, resume="auto", **options)
+    if (folder / "last.pth").is_file():
+        _update_data_paths(cfg, folder)
+    return (run or train)(cfg, folder, resume="auto", **options)
 
 
-def _reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
-    """Remove the differences between a config and the run in ``out`` that do not affect training.
-
-    The checkpoint is given the present paths of its data.
-
-    Returns:
-        The config, with the run's spelling of the model. A later release may have added arguments
-        to the teacher, whose defaults the config spells out.
-    """
-    if not (file := out / "last.pth").is_file():
+def keep_spelling(cfg: dict[str, Any], folder: Path) -> dict[str, Any]:
+    """Return a config with its run's model, if that only lacks the defaults of a later release."""
+    if not (file := folder / "last.pth").is_file():
         return cfg
+    model = translate_tree(json.loads(checkpoint.load(file)["config"])["model"])
+    return {**cfg, "model": model} if _spelled_out(model) == _spelled_out(cfg["model"]) else cfg
+
+
+def _update_data_paths(cfg: dict[str, Any], out: Path) -> None:
+    """Give the checkpoint in a folder the present paths of its data."""
+    file = out / "last.pth"
     state = checkpoint.load(file)
     saved = json.loads(state["config"])
     old, new = unwrap_node(saved["data"].get("train")), unwrap_node(cfg["data"]["train"])
@@ -64,8 +66,6 @@ def _reconcile_with_run(cfg: dict[str, Any], out: Path) -> dict[str, Any]:
                 stored[key] = present[key]
         with lock_work_dir(out):
             checkpoint.save({**state, "config": json.dumps(saved)}, file)
-    model = translate_tree(saved["model"])
-    return {**cfg, "model": model} if _spelled_out(model) == _spelled_out(cfg["model"]) else cfg
 
 
 def _is_gone_or_same(old: str, new: str) -> bool:

@@ -46,9 +46,9 @@ from zoo.fewshot.labels.propagation import open_propagated
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
-from zoo.fewshot.planning.recipe_choice import choose_recipe
+from zoo.fewshot.planning.recipe_choice import choose_recipe, find_obstacle
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
-from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
+from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, Recipe, load_recipe
 from zoo.fewshot.status import Status
 from zoo.fewshot.training import warm_start
 from zoo.fewshot.training.assembly import Assembler
@@ -142,6 +142,11 @@ def fit(
             initial = None if init is None else load(init)
             recipe = recipe or load_recipe(choose_recipe(store, out, given, initial, plan), given)
             recipe.check()
+            if recipe.is_student and (obstacle := find_obstacle(store)):
+                raise ConfigError(
+                    f"a student cannot learn '{data}', since {obstacle}. Give --config "
+                    f"{DEFAULT_RECIPE}, and no student as --init."
+                )
             request = Request(minutes, plan, start)
             with use_precision(settings.settle_precision(out, recipe, store)):
                 result = _fit(recipe, data, store, out, labels, model, init, initial, request)

@@ -171,6 +171,8 @@ def load_recipe(
     model.setdefault("bottleneck", bottleneck)
     if "model.tta_rotations" in options:  # it has gone to the config of the network on the pixels
         chosen.discard("tta_rotations")
+    if is_student:  # it is trained as a whole
+        configs[PIXELS]["model"] |= {key: model[key] for key in chosen}
     required = _find_required_parts(cfg, files, options, chosen)
     cfg = {**_variables(default | shipped), **cfg}
     recipe = Recipe(file, options, derived, cfg, configs, frozenset(chosen), required)

@@ -35,7 +35,7 @@ from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.labels.label_table import LABELS_FILE, digest_labels
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
-from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe, load_recipe
+from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, STUDENT_TYPE, Recipe, load_recipe
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.training.assembly import ASSEMBLED_KEY
 
@@ -102,7 +102,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     settings["labels"] = digest_labels(store)
-    settings[STUDENT_KEY] = recipe.is_student
+    settings[STUDENT_KEY] = recipe.model.get("type") == STUDENT_TYPE
     settings[PRECISION_KEY] = requested_precision()
     settings[BOTTLENECKS_KEY] = compares_bottlenecks(out)
     stored = _read(out) or None
@@ -114,7 +114,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
                 f"'{out}' began {'with' if stored['init'] else 'without'} --init. Repeat that "
                 "command, or give another --out."
             )
-        if trains_student(out) != recipe.is_student:
+        if trains_student(out) != settings[STUDENT_KEY]:
             raise ConfigError(f"'{out}' began with another --config. Give another --out.")
         advice = "Give another --out"
         if (out / "last.pth").is_file():

@@ -34,7 +34,7 @@ MIN_RELATIVE_SCORE = 0.5  # of the usual one in training
 DEFAULT_FPS = 25
 UNFAMILIAR = (
     "{name}: the points of {places} are doubtful, with a mean score of {mean:.2f} against "
-    "{usual:.2f} in training. The subject may look different there, or be seen from another side. "
+    "{usual:.2f} {basis}. The subject may look different there, or be seen from another side. "
     "Train a model on these frames too."
 )
 MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
@@ -217,9 +217,9 @@ class Diagnostics:
         threshold = MIN_RELATIVE_SCORE * usual
         fps = (tracks.fps or DEFAULT_FPS) if is_video else 0
         rows = [row for run in find_unsure(scores, fps, threshold) for row in run]
-        is_all = bool(rows) and np.nanmean(scores) < threshold
-        # A model with a `min_mean_score` says that a whole recording needs labels.
-        if rows and (not self._min_mean_score if is_all else is_video):
+        is_all_low = bool(rows) and np.nanmean(scores) < threshold
+        needs_labels = is_all_low and self._min_mean_score  # `report` says so
+        if rows and (is_video or is_all_low) and not needs_labels:
             finding = Finding(
                 "unfamiliar_subject",
                 UNFAMILIAR,
@@ -227,6 +227,7 @@ class Diagnostics:
                 places=format_frames(frames[rows]),
                 mean=float(scores[rows].mean()),
                 usual=usual,
+                basis="that it expects at least" if self._min_mean_score else "in training",
             )
             self.doubt(finding, "the points are doubtful, with far lower scores than in training")
 

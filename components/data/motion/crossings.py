@@ -76,7 +76,7 @@ def pass_crossings(
     result = xy.clone()
     for limbs in passing:
         # The labelled frame shows each limb in one phase of a stride; now all phases are learned.
-        heatmaps = tracker.match_tracks(follower.xy[:, torch.tensor(limbs)]).unbind(dim=1)
+        heatmaps = list(tracker.match_tracks(follower.xy[:, torch.tensor(limbs)]).unbind(dim=1))
         follower.follow(limbs, heatmaps, runs, WALKING_COST)
         # The first pair has had no guide so far, and may have strayed while it was hidden.
         if len(limbs) > 1:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import cv2
@@ -111,13 +111,16 @@ def _shows_crop(store: FrameStore, place: FrameId, frame: Array) -> bool:
     return bool(cv2.absdiff(crop, stored).mean() <= MAX_DIFFERENCE)
 
 
-def select_sure(store: FrameStore, places: Sequence[FrameId]) -> list[FrameId]:
-    """Return the places that have a mask of which their finder was sure, in the order of time."""
+def select_sure(
+    store: FrameStore, places: Sequence[FrameId], trusted: Collection[FrameId] = ()
+) -> list[FrameId]:
+    """Return the places with a mask that is ``trusted`` or that its finder was sure of, sorted."""
     unsure = {clip: store.finding(clip).get("unsure", ()) for clip, _ in places}
 
     def is_sure(clip: int, t: int) -> bool:
         mask = store.subject_mask(clip, t, store.about["image_size"])
         has_mask = mask is not None and mask.max() >= 0.5
-        return has_mask and not any(start <= t < stop for start, stop in unsure[clip])
+        is_doubted = any(start <= t < stop for start, stop in unsure[clip])
+        return has_mask and (not is_doubted or (clip, t) in trusted)
 
     return sorted(place for place in places if is_sure(*place))

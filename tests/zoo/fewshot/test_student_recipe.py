@@ -10,6 +10,7 @@ import pytest
 import zoo
 from components.data.store.reader import FrameStore
 from components.diagnostics.exchanges import Exchange
+from registry.config.files import locate_config
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from tests.support.tiny.students import (
@@ -26,8 +27,10 @@ from zoo.cli import main
 from zoo.fewshot import settings
 from zoo.fewshot.evaluation import conclusion
 from zoo.fewshot.labels.next_frame import least_confident
+from zoo.fewshot.labels.propagation import _has_turned
 from zoo.fewshot.planning.recipe_choice import choose_recipe
 from zoo.fewshot.planning.schedule import Schedule, Stage
+from zoo.fewshot.recipe import load_recipe
 
 LENGTH = 40
 STUDENT, ENSEMBLE = "named_student", "named_ensemble_v2"
@@ -77,6 +80,7 @@ def choose(data, tmp_path, monkeypatch):
 def test_the_student_is_chosen_for_a_masked_subject_unless_an_option_is_the_ensembles(choose):
     assert choose() == choose({"rotation": 15, "train.iterations": 9}) == STUDENT
     assert choose({"model.prior": None}) == choose({"train.lr": 0.1}) == ENSEMBLE
+    assert choose({"flip_pairs": None}) == ENSEMBLE
 
 
 def test_whole_frames_and_points_beyond_the_crops_get_the_ensemble(choose, data, tmp_path):
@@ -98,7 +102,27 @@ def test_a_folder_a_plan_and_an_initial_model_keep_their_kind(choose, tmp_path):
 def test_without_its_weights_the_ensemble_is_announced(choose, monkeypatch, capsys):
     monkeypatch.setattr(settings, "try_to_build", lambda _: (None, MissingWeightsError("offline")))
     assert choose() == ENSEMBLE
-    assert "in place of the student: offline" in capsys.readouterr().err
+    assert "in place of a student: offline" in capsys.readouterr().err
+
+
+def test_a_student_refuses_labels_that_it_would_leave_out(data, tmp_path):
+    labels = write_labels(tmp_path / "labels.csv", [3], offset=(90, 0))
+    with pytest.raises(ConfigError, match="the keypoint eye lies outside the crops"):
+        zoo.fit(data, tmp_path / "out", labels=labels, config=STUDENT, options=TINY)
+
+
+def test_a_copy_of_the_recipe_trains_the_parts_that_it_names(tmp_path):
+    text = locate_config(STUDENT).read_text().replace('peak")', 'peak", radius=0.2)')
+    (tmp_path / "mine.py").write_text(text)
+    recipe = load_recipe(tmp_path / "mine.py", {"num_unlabelled": 9})
+    assert recipe.configs["encoder"]["model"]["bottleneck"]["radius"] == 0.2
+
+
+def test_a_pose_has_turned_round_if_it_faces_back_and_not_if_it_bends_the_other_way():
+    x = np.linspace(-0.5, 0.5, 5)
+    bent = np.stack((x, 0.6 * x**2), axis=1)
+    assert _has_turned(bent * (-1, 1), bent[None])
+    assert not _has_turned(bent * (1, -1), bent[None])
 
 
 def test_a_frame_with_a_mask_is_asked_for_however_low_its_scores_are():

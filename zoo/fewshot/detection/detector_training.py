@@ -75,7 +75,7 @@ def fit_detector(
         for key, image in whole
     )
     # Under another name, a run that began without the empty frames starts again.
-    file = folder / FRAMES_DIR / f"instances{'_and_empty' if empty else ''}.json"
+    file = folder / FRAMES_DIR / f"instances{'_with_empty' if empty else ''}.json"
     write_frames(chain(labelled, map(DetectorFrame, empty)), store.keypoint_names, file, scale)
     cfg = recipe.configs[DETECTOR]
     cfg = load_config(cfg, length_options(cfg, iterations))

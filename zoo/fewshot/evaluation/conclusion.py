@@ -116,17 +116,19 @@ def _check_limbs(
 ) -> tuple[list[tuple[str, str]], str | None]:
     """Return the keypoints that seem to change limbs after a label, and a frame that shows it."""
     plan, store = assembler.plan, assembler.plan.store
-    clip, labelled = locate_frames(given, given.labelled)[-1]
-    has_masks = store.root == given.root and has_training_masks(store.finding(clip))
-    span = has_masks and choose_span(int(store.lengths[clip]), labelled)
-    if not (span and is_in_sequence(store, (clip, labelled))):
+    labels = locate_frames(given, given.labelled) if store.root == given.root else []
+    masked = [frame for frame in labels if has_training_masks(store.finding(frame[0]))]
+    clip, labelled = max(masked, key=lambda f: (store.lengths[f[0]], f), default=(0, 0))
+    span = choose_span(int(store.lengths[clip]), labelled)
+    if not (masked and span and is_in_sequence(store, (clip, labelled))):
         return [], None
     images = plan.images([(clip, t) for t in span])
     found = assembler.predict(plan.final, replace(choice, final=False), stage, images)
     masks = [store.subject_mask(clip, t) for t in span]
     exchanges = find_exchanges(found[..., :2], masks, (labelled - span.start) // span.step)
     names = [(store.keypoint_names[a], store.keypoint_names[b]) for a, b, _ in exchanges]
-    return names, frame_name(store, (clip, span[exchanges[0].frame])) if exchanges else None
+    frames = [(clip, span[each.frame]) for each in exchanges]
+    return names, next((frame_name(store, f) for f in frames if f not in labels), None)
 
 
 def _find_unsure_frame(

@@ -77,7 +77,7 @@ def open_propagated(
         found = {f: xy for f, xy in tried.items() if np.isfinite(xy[:, 0]).sum() >= least}
         if recipe.is_student:  # it mirrors a subject that has turned round, and exchanges its sides
             poses = np.stack(list(given.values()))
-            found = {f: xy for f, xy in found.items() if not find_mirrored(xy, poses).all()}
+            found = {f: xy for f, xy in found.items() if not _has_turned(xy, poses)}
         if not found:
             raise ConfigError(
                 f"'{store.root}': the labelled points are not found again in the frames around "
@@ -114,6 +114,11 @@ def choose_rotation(propagated: FrameStore) -> int:
             "direction, add --cfg-options rotation=180"
         )
     return UPRIGHT_ROTATION_DEG if is_upright else 180
+
+
+def _has_turned(pose: Array, labels: Array) -> bool:
+    """Return whether a pose faces the other way than all labels, and is not just bent otherwise."""
+    return bool((find_mirrored(pose, labels) & find_mirrored(pose, labels, upright=True)).all())
 
 
 def _propagate(
@@ -173,7 +178,8 @@ def _load_backbone(node: dict[str, Any]) -> Any:
 @torch.no_grad()
 def _encode(backbone: Any, image: Array) -> Tensor:
     pixels = torch.from_numpy(image).to(select_device()).movedim(-1, 0)[None] / 255
-    return need(as_encoding(backbone(pixels)), "maps")[0].float().cpu()
+    maps: Tensor = need(as_encoding(backbone(pixels)), "maps")
+    return maps[0].float().cpu()
 
 
 def _pixel_patches(image: Array) -> Tensor:

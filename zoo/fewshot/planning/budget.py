@@ -211,6 +211,8 @@ def open_budget(
         recipe, count, has_backbone, split, int(store.lengths.sum()) - len(store.labelled)
     )
     given = None if plan is None else _restarted(Schedule.load(Path(plan)))
+    if given is not None and given.is_student != recipe.is_student:
+        raise ConfigError(f"'{plan}' has the steps of another recipe. Leave out --plan.")
     if is_propagated:
         maker = replace(maker, is_propagated=True, covers_set=covers_set(store))
         if given is not None and given.split:

@@ -116,10 +116,11 @@ def _face_one_way(poses: Array) -> Array:
     return np.where(find_mirrored(reference, poses)[:, None, None], poses * (-1, 1), poses)
 
 
-def find_mirrored(reference: Array, poses: Array) -> Array:
-    """Return which poses (F, J, 2) have the shape of the mirror image of another (J, 2)."""
+def find_mirrored(reference: Array, poses: Array, upright: bool = False) -> Array:
+    """Return which poses (F, J, 2) are like the mirror image of another (J, 2), turned or not."""
     target, points = to_complex(reference[None]), to_complex(np.stack((poses, poses * (-1, 1))))
-    same, mirrored = (mean_squared_distance(target, align_all(target, p))[0] for p in points)
+    aligned = (align_all(target, each, upright=upright) for each in points)
+    same, mirrored = (mean_squared_distance(target, each)[0] for each in aligned)
     return np.asarray(mirrored < same / 2)
 
 

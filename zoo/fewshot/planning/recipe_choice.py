@@ -14,7 +14,7 @@ from components.data.students.stored_examples import select_sure
 from registry.runtime.progress import write_line
 from zoo.fewshot import settings
 from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import is_in_sequence, labelled_instances
+from zoo.fewshot.labels.label_table import frame_name, is_in_sequence, labelled_instances
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, STUDENT_RECIPE, load_recipe
 from zoo.inference.student import is_student
@@ -22,6 +22,8 @@ from zoo.models.model import Model
 
 # Any other option was written for the ensemble, and keeps its meaning.
 STUDENT_OPTIONS = {"rotation", "flip_pairs", "train.iterations", "train.seed"}
+MAX_OUTSIDE_SHARE = 0.5  # of a keypoint's labels
+NO_MASKS = "the labels are not of a video with masks"
 
 
 def choose_recipe(
@@ -42,27 +44,31 @@ def choose_recipe(
     elif plan is not None:
         is_chosen = Schedule.load(Path(plan)).is_student
     else:
-        is_chosen = options.keys() <= STUDENT_OPTIONS and _suits_student(store) and _is_online()
+        is_chosen = options.keys() <= STUDENT_OPTIONS and options.get("flip_pairs", ()) is not None
+        if is_chosen and (obstacle := find_obstacle(store) or _find_missing_weights()):
+            is_chosen = False
+            if obstacle != NO_MASKS:
+                write_line(f"{DEFAULT_RECIPE} is trained in place of a student: {obstacle}")
     return STUDENT_RECIPE if is_chosen else DEFAULT_RECIPE
 
 
-def _suits_student(store: FrameStore) -> bool:
-    """Return whether each label is of the one masked subject of a video, and within its crop."""
+def find_obstacle(store: FrameStore) -> str | None:
+    """Return why a student cannot learn all labels of a set; None if it can."""
     labels = labelled_instances(store)
+    has_masks = all(has_training_masks(store.finding(clip)) for clip, _ in labels)
+    if not (store.crop_scale and has_masks and all(is_in_sequence(store, f) for f in labels)):
+        return NO_MASKS
     frames = [(store.file(c), n) for c in range(len(store.lengths)) for n in store.frame_names(c)]
-    return (
-        store.crop_scale is not None
-        and len(set(frames)) == len(frames)
-        and all(has_training_masks(store.finding(clip)) for clip, _ in labels)
-        and all(len(xy) == 1 and is_in_sequence(store, frame) for frame, xy in labels.items())
-        and np.nanmedian(np.abs(np.concatenate(list(labels.values()))), axis=0).max() <= 1
-        and len(select_sure(store, list(labels))) == len(labels)
-        and not read_empty(store)
-    )
+    if len(set(frames)) < len(frames) or any(len(xy) > 1 for xy in labels.values()):
+        return "a frame has several subjects"
+    if lacking := sorted(labels.keys() - select_sure(store, list(labels), labels)):
+        return f"the labelled frame {frame_name(store, lacking[0])} has no mask"
+    is_outside = np.abs(np.concatenate(list(labels.values()))).max(axis=-1) > 1
+    if (outside := is_outside.mean(axis=0) > MAX_OUTSIDE_SHARE).any():
+        return f"the keypoint {store.keypoint_names[outside.argmax()]} lies outside the crops"
+    return "some frames are marked as empty" if read_empty(store) else None
 
 
-def _is_online() -> bool:
+def _find_missing_weights() -> str | None:
     _, error = settings.try_to_build(load_recipe(STUDENT_RECIPE, {}).model[PIXELS])
-    if error is not None:
-        write_line(f"the recipe {DEFAULT_RECIPE} is used in place of the student: {error}")
-    return error is None
+    return None if error is None else str(error)

@@ -173,7 +173,7 @@ class Assembler:
         pixels = self.plan.final.cfg["model"]
         scores = {"calibration": list(choice.calibration), "min_mean_score": choice.min_mean_score}
         if recipe.is_student:
-            return {**pixels, **scores}
+            return {**pixels, **scores, **{key: pixels[key] for key in recipe.chosen}}
         model = {"type": recipe.model["type"], PIXELS: recipe.model[PIXELS]}
         model |= {key: pixels[key] for key in ("bottleneck", "tta_rotations") if key in pixels}
         model |= scores
