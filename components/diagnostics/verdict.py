@@ -174,7 +174,8 @@ def _judge_pose(
         scores, num_skipped = pairs.score(pipeline), pairs.num_skipped_clips
         exchanges, frame = pairs.find_exchanges(pipeline)
         if exchanges:
-            listed = "; ".join(f"{each.first} and {each.second}" for each in exchanges)
+            names = dict(enumerate(getattr(dataset, "keypoint_names", ())))
+            listed = "; ".join(f"{names.get(a, a)} and {names.get(b, b)}" for a, b, _ in exchanges)
             warnings.append(Finding("exchanged_limbs", EXCHANGED, pairs=listed, frame=frame))
         if start is not None and fits_weights(pipeline, start):
             with use_weights(pipeline, start):

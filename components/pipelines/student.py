@@ -68,8 +68,8 @@ class Student(BasePipeline):
     needs no other network, but knows only the subject and the views that it was taught.
 
     It also learns to tell its subject from the mirror image. If the subject has turned round and
-    looks like that image, ``predict`` finds the points in the mirrored window. An exported file
-    does not.
+    looks like that image, ``predict`` finds the points in the mirrored window. An exported file or
+    a compiled model does not.
 
     The ``extra`` of its landmarks has ``mask`` (B, 1, H, W) and ``presence`` (B,), the probability
     that the window shows its subject.
@@ -88,6 +88,7 @@ class Student(BasePipeline):
         area_scale: the least side of its window, in square roots of the subject's area.
         smallest_window: that of a small subject in training, as a share of the frame's longer
             side; 0 if unknown. A search goes down to it, and what is far smaller is doubted.
+        mirrors: whether it looks at a turned subject in the mirror. Exports turn that off.
         usual_score: the running mean of its landmarks' scores in training. A lower one lowers the
             presence.
 
@@ -96,6 +97,7 @@ class Student(BasePipeline):
 
     main_group = "student"
     critic_parts = ()
+    mirrors = True
     connect_parts = staticmethod(_connect_parts)
 
     adjacency: Tensor
@@ -185,7 +187,7 @@ class Student(BasePipeline):
         outputs = self.read_maps(maps, subject_maps, images.shape[-2:])
         found: Landmarks = need(outputs, "landmarks")
         is_turned = outputs.extra["mirrored_logits"] > 0
-        if not is_traced() and is_turned.any():
+        if self.mirrors and not is_traced() and is_turned.any():
             other = self._look_in_mirror(images, compute_maps)
             is_better = is_turned & (other.extra["presence"] > found.extra["presence"])
             found = _choose(is_better, other, found)

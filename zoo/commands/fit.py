@@ -210,6 +210,8 @@ def _describe_errors(result: FitResult) -> list[str]:
     if result.best_baseline is not None:
         method, error = result.best_baseline
         lines.append(f"For comparison, the best simple method ({method}) has {error:.1f} %.")
+        if error < result.cross_validation_error:
+            lines.append("The model is worse than that, so do not use it yet. Train it for longer.")
     if result.num_missed:
         lines += [
             f"In a test with half of the labels, {result.num_missed} of {result.num_held_out} "

@@ -181,9 +181,11 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
                 summary += f", {result.individuals} individuals"
             if result.doubtful:
                 review = f"`keypoint-zoo annotate {shell.quote(str(result.table))}`"
+                doubt = "of doubtful identity"
                 if result.individuals == 1:  # which has nobody to be swapped with
+                    doubt = "of doubt"
                     review = result.table.name.removesuffix(TABLE_SUFFIX) + DOUBTFUL_SUFFIX
-                summary += f"; {format_count(result.doubtful, 'moment')} of doubtful identity"
+                summary += f"; {format_count(result.doubtful, 'moment')} {doubt}"
                 summary += f", see {review}"
             if result.absent:
                 summary += f"; no subject was detected in {format_count(result.absent, 'frame')}"

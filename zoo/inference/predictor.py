@@ -19,6 +19,7 @@ from components.data.formats.regions import Regions, read_regions
 from components.data.media.grayscale import expand_gray
 from components.data.motion.cuts import CutDetector
 from components.data.students.following import Observer
+from components.data.students.stretches import SURE_PRESENCE
 from registry.build import build
 from registry.errors import ConfigError
 from registry.findings import Finding
@@ -386,9 +387,11 @@ class Predictor:
             individuals=self._identities.name(recording, tracks.xy.shape[1], None, []),
             predicted_frames=recording.predicted_frames(followed.num_looked),
         )
-        tracks, problems = add_findings(tracks, followed, recording)
+        is_from_fit = self.model.min_mean_score is not None
+        tracks, problems = add_findings(tracks, followed, recording, is_from_fit)
+        needs_labels = is_from_fit and bool(np.nanmean(followed.presence) < SURE_PRESENCE)
         tracks, distance = self._filter(tracks, recording, is_video)
-        return Prediction(tracks, distance, [], False, problems=tuple(problems))
+        return Prediction(tracks, distance, [], needs_labels, problems=tuple(problems))
 
     @cached_property
     def _observer(self) -> Observer:

@@ -36,6 +36,10 @@ ADAPT_HINT = (
     "If the subject is there in a new view, adapt the model: `keypoint-zoo distill MODEL RECORDING "
     "--standalone`. For another subject, make a new student."
 )
+LABEL_HINT = (
+    "If the subject is there, add this recording to the model's set, label it, and continue with "
+    "`keypoint-zoo fit DATA --init MODEL`. In a recording that it has learned, train for longer."
+)
 NOT_SEEN = "{name}: the model does not see its subject in {places}, so it gives no points. {hint}"
 UNSURE = "{name}: the model is unsure of its subject in {places}, so its scores are low. {hint}"
 MAX_ABSENT_SHARE = 0.5  # of the frames; with more, the recording is listed as doubtful
@@ -109,7 +113,7 @@ def follow_recording(
 
 
 def add_findings(
-    tracks: Tracks, followed: Followed, recording: Recording
+    tracks: Tracks, followed: Followed, recording: Recording, is_from_fit: bool
 ) -> tuple[Tracks, list[str]]:
     """Say where the student has not seen its subject or is unsure, and mark that in the tracks.
 
@@ -126,7 +130,8 @@ def add_findings(
             first, last = int(frames[run[0]]), int(frames[run[-1]])
             moments.append(PossibleIdSwitch(first, (individual,), describe_stretch(last)))
             doubted += range(first, last + 1)
-    values: dict[str, Any] = {"name": recording.path, "hint": ADAPT_HINT}
+    hint = LABEL_HINT if is_from_fit else ADAPT_HINT
+    values: dict[str, Any] = {"name": recording.path, "hint": hint}
     if len(absent := frames[(presence == 0).any(axis=1)]):
         places = _format_part(absent, step)
         write_line(Finding("subject_not_seen", NOT_SEEN, places=places, **values))
@@ -134,7 +139,7 @@ def add_findings(
             problems.append("the model does not see its subject in most frames")
     if doubted:
         places = format_frames(doubted)
-        values["hint"] = "Check the overlay." if len(absent) else ADAPT_HINT
+        values["hint"] = "Check the overlay." if len(absent) else hint
         write_line(Finding("unsure_stretches", UNSURE, places=places, **values))
         problems.append("the model is unsure of its subject in some frames")
     if recording.is_replaced:  # this has been said

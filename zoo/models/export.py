@@ -220,6 +220,7 @@ def _wrap_for_export(model: nn.Module, part: str, test_images: Tensor) -> Detect
     fields = [name for name in LANDMARK_FIELDS if getattr(landmarks, name) is not None]
     if isinstance(pipeline, Student):
         fields += STUDENT_FIELDS
+        pipeline.mirrors = False  # a graph cannot decide to look twice
     return Detector(pipeline, fields).eval()
 
 

@@ -231,6 +231,17 @@ def test_an_exported_file_has_the_mask_and_the_presence(model, tmp_path):
     assert presence.item() > 0.9
 
 
+def test_a_student_that_would_look_in_the_mirror_is_exported_without_that(tmp_path):
+    student = make_colour_student()
+    student.subject_head.bias.data[-1] = 9
+    student.encoder.red.weight.data[:, :, :, 0] = 0  # so that the mirrored look is another one
+    student.subject_head.weight.data[-2, :, 1, 0] = 0.05
+    images = torch.rand(8, 3, 64, 64, generator=torch.manual_seed(0))
+    exported = zoo.export(student, tmp_path / "student.pt2", "torch_export", images=images)
+    assert student.mirrors
+    assert max(exported.differences.values()) < 1e-4
+
+
 def test_sides_change_places_when_a_turned_subject_is_seen_in_the_mirror():
     student = Student(
         encoder=Colours(),

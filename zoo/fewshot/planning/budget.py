@@ -248,9 +248,10 @@ def describe(budget: Budget, log: Path) -> str:
     size = maker.recipe.configs[PIXELS]["data"]["train"]["image_size"]
     minutes = round(budget.seconds_left() / 60)
     left = f"about {minutes} minutes" if minutes > 1 else "a minute or so"
+    what = "a student, which also gives masks, " if schedule.is_student else ""
     return (
-        f"training on {maker.num_labelled} {kind} poses takes {left} from here ({size} pixels, "
-        f"{validation}, {select_device()}); details go to {log}"
+        f"training {what}on {maker.num_labelled} {kind} poses takes {left} from here "
+        f"({size} pixels, {validation}, {select_device()}); details go to {log}"
     )
 
 
