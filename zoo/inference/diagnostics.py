@@ -33,7 +33,7 @@ NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its roun
 MIN_RELATIVE_SCORE = 0.5  # of the usual one in training
 DEFAULT_FPS = 25
 UNFAMILIAR = (
-    "{name}: the points of {places} are doubtful, with a mean score of {mean:.2f} against "
+    "{name}: the points are doubtful in {places}, with a mean score of {mean:.2f} against "
     "{usual:.2f} {basis}. The subject may look different there, or be seen from another side. "
     "Train a model on these frames too."
 )

@@ -1,16 +1,21 @@
 """The verdict doubts landmarks that miss the limbs or slide, and scores the start beside them."""
 
+from pathlib import Path
+
 import numpy as np
 import pytest
 import torch
 from torch import nn
 
+import zoo
+from components.data.media.resize import fit_affine, to_normalized
+from components.data.store.reader import FrameStore
 from components.diagnostics.verdict import judge_landmarks
 from registry.config.sections import parse_section
 from registry.contract import Landmarks, Outputs
 from registry.data.loader import LazyDatasets
 from registry.subjects import Mask, Subjects, SubjectTrack
-from tests.support.tiny import biped
+from tests.support.tiny import biped, walker
 from tests.support.tiny.handheld import prepare, write_frames
 
 SIZE, LENGTH = 96, 20
@@ -30,10 +35,10 @@ class Scripted(nn.Module):
 
     infers, frames = frozenset({"landmarks"}), 1
 
-    def __init__(self, dataset, manner):
+    def __init__(self, dataset, manner, length=LENGTH):
         super().__init__()
         self.manner = nn.Parameter(torch.tensor(float(manner)))
-        self.known = torch.tensor(np.stack([dataset.image(t) for t in range(LENGTH)])) / 255
+        self.known = torch.tensor(np.stack([dataset.image(t) for t in range(length)])) / 255
 
     def points(self, t):
         if self.manner == ON_TRUNK:
@@ -112,3 +117,26 @@ def test_a_model_is_not_given_the_frames_within_a_users_wrapper(tmp_path):
     datasets.replace("train", Halved(datasets("train")))
     verdict = judge_landmarks(Scripted(datasets("train"), ON_LEGS), datasets, 0)[0]
     assert verdict.values["verdict"] == "undecided"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_exchanged", [False, True])
+def test_landmarks_that_change_legs_are_doubted_with_a_frame_to_label(is_exchanged, tmp_path):
+    truth = walker.walk()
+    masks = [
+        np.kron(mask, np.full((2, 2), 255, np.uint8)) for mask in walker.draw_masks(truth).numpy()
+    ]
+    frames = [np.dstack((mask, mask, np.full_like(mask, 2 * t))) for t, mask in enumerate(masks)]
+    clip, outlines = write_frames(tmp_path / "clip", frames), tmp_path / "masks"
+    write_frames(outlines, [np.dstack([mask] * 3) for mask in masks])
+    data = zoo.prepare(clip, tmp_path / "set", masks=outlines, size=SIZE)
+    node = {"type": "datasets/frames", "root": str(data.folder), "image_size": SIZE, "pair": "same"}
+    datasets = LazyDatasets(parse_section({"data": {"train": node}}, "data"))
+    model, store = Scripted(datasets("train"), ON_LEGS, walker.LENGTH), FrameStore(data.folder)
+    pixels = ((walker.by_side(truth) if is_exchanged else truth).numpy() + 1) * SIZE / 2 - 0.5
+    model.points = lambda t: to_normalized(pixels[t], fit_affine((0, 0), crop=store.window(0, t)))
+    found = [each for each in judge_landmarks(model, datasets, 0) if each.code == "exchanged_limbs"]
+    assert len(found) == is_exchanged
+    for finding in found:
+        assert finding.values["pairs"].startswith("0 and 1")
+        assert truth[int(Path(finding.values["frame"]).stem), 0, 0] < 0

@@ -194,10 +194,10 @@ def test_a_wrong_plan_is_named(change, message, tmp_path):
 @pytest.mark.slow
 def test_the_length_is_given_in_one_way():
     with pytest.raises(ConfigError, match=r"--minutes and train\.iterations both"):
-        check_request(load_recipe(None, {"train.iterations": 5}), 10, None)
+        check_request({"train.iterations": 5}, 10, None)
     for minutes in (0, -1, float("nan"), float("inf")):
         with pytest.raises(ConfigError, match="positive number"):
-            check_request(load_recipe(None, {}), minutes, None)
+            check_request({}, minutes, None)
 
 
 @pytest.fixture(scope="module")

@@ -17,6 +17,7 @@ from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
 from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
+from zoo.fewshot import settings
 from zoo.fewshot.planning import sizes
 from zoo.fewshot.planning.config_options import is_mostly_upright
 from zoo.fewshot.planning.schedule import Schedule, Stage, StageMaker
@@ -66,7 +67,7 @@ def test_larger_networks_need_many_photographs_and_time(monkeypatch):
     def chosen(count=1000, scale=40, is_filmed=False, has_backbone=True, download=lambda *_: None):
         monkeypatch.setattr(sizes, "_measure_subject", lambda _: (100, 0.1))
         monkeypatch.setattr(sizes, "is_filmed", lambda _: is_filmed)
-        monkeypatch.setattr(sizes, "build", download)
+        monkeypatch.setattr(settings, "build", download)
         recipe = load_recipe(None, {})
         return sizes.choose_sizes(StageMaker(recipe, count, has_backbone, True, 0), None, scale)
 
