@@ -119,7 +119,7 @@ class PointTracker:
         """The features of length 1, less their mean on the masks."""
         unit = F.normalize(self.features, dim=1)
         weights = F.adaptive_avg_pool2d(self.on_mask, (unit.shape[2], unit.shape[3]))
-        return unit.sub_(torch.einsum("thw,tchw->c", weights, unit)[:, None, None] / weights.sum())
+        return unit.sub_(torch.einsum("tyx,tcyx->c", weights, unit)[:, None, None] / weights.sum())
 
     def list_linked(self) -> list[range]:
         """Return the runs of keyframes that follow each other."""
