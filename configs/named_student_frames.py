@@ -16,7 +16,9 @@ keypoint_names = ()  # keypoint-zoo fit writes them here; by default, those of t
 rotation = 180
 flip_pairs = ()  # left and right keypoints, which change places when the subject has turned round
 
-model = dict(flip_pairs=flip_pairs)
+model = dict(
+    encoder=dict(num_landmarks=num_landmarks), num_landmarks=num_landmarks, flip_pairs=flip_pairs
+)
 losses = dict(
     points=dict(deviation=0.035),
     subject=dict(weight=1.5),  # masks often lack a leg, whose labels must count for more
@@ -32,6 +34,7 @@ data = dict(
             labelled_only=True,
             pair="same",
         ),
+        rotation=rotation,
         max_frames=100_000,  # no label is left out
         mask_frames=60,
         points_ratio=8.0,

@@ -37,7 +37,6 @@ from zoo.distillation.detectors import (
     write_frames,
 )
 from zoo.distillation.self_labels import SelfLabeller
-from zoo.fewshot.detection.frames import window_crops
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
 from zoo.inference.people import noun_of
@@ -227,7 +226,7 @@ def _write_labelled_images(
     by_recording = defaultdict[SelfLabeller, list[DetectorFrame]](list)
     for number, (labeller, frame, labels) in enumerate(_label_frames(model, recordings)):
         assert labels.boxes is not None
-        own = window_crops(labels.boxes).astype(np.float32)
+        own = _to_crops(labels.boxes).astype(np.float32)
         found = Detections(own[:, :2], own[:, 2], np.ones_like(own[:, 2]))
         for row, crop in enumerate(labeller.detection.crop(frame, found)):
             assert crop.affine is not None
@@ -238,7 +237,7 @@ def _write_labelled_images(
         scale = min(OVERSAMPLING * detector.input_side / typical, 1.0)
         width, height = (max(round(scale * side), 1) for side in frame.image.shape[1::-1])
         reduced = resize_by_halving(frame.image, width, height)
-        by_recording[labeller].append(DetectorFrame(reduced, window_crops(scale * labels.boxes)))
+        by_recording[labeller].append(DetectorFrame(reduced, _to_crops(scale * labels.boxes)))
         sides += labels.boxes[:, 2].tolist()
     counts = np.array([len(frame.crops) for each in by_recording.values() for frame in each])
     count = f"{len(points)} {noun_of(model).many} in {len(counts)} frames"
@@ -267,3 +266,8 @@ def _write_labelled_images(
         "single": bool(np.mean(counts <= 1) >= SINGLE_SHARE),
     }
     write_json(folder / SUMMARY_FILE, summary)
+
+
+def _to_crops(boxes: Array) -> Array:
+    """Return centre x, centre y and side (N, 3) of square boxes (N, 4)."""
+    return np.column_stack((boxes[:, :2] + (boxes[:, 2:] - 1) / 2, boxes[:, 2]))

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 
 import numpy as np
 import torch
+from scipy.ndimage import find_objects, label
 from torch import Tensor
 from torch.nn import functional as F
 
@@ -31,7 +32,6 @@ from components.data.motion.point_tracker import (
     PointTracker,
     cell_distances,
 )
-from components.data.students.stretches import list_runs
 from components.ops.grid import plane
 from components.ops.warp import warp
 
@@ -191,8 +191,9 @@ def _find_peaks(heatmap: Tensor) -> tuple[Tensor, Tensor]:
 def _bridge_gaps(xy: Tensor) -> Tensor:
     """Return a track (T, 2) whose short gaps are filled by straight lines."""
     xy = xy.clone()
-    for gap in list_runs(xy[:, 0].isnan().numpy()):
-        if len(gap) <= MAX_BRIDGED and gap.start > 0 and gap.stop < len(xy):
-            shares = torch.linspace(0, 1, len(gap) + 2)[1:-1, None]
+    for (gap,) in find_objects(label(xy[:, 0].isnan().numpy())[0]):
+        length = gap.stop - gap.start
+        if length <= MAX_BRIDGED and gap.start > 0 and gap.stop < len(xy):
+            shares = torch.linspace(0, 1, length + 2)[1:-1, None]
             xy[gap] = torch.lerp(xy[gap.start - 1], xy[gap.stop], shares)
     return xy
