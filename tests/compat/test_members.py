@@ -18,6 +18,8 @@ VERSIONS = sorted(f.parent.name for f in ROOT.glob("tests/compat/releases/*/memb
 # class -> why no pickle holds it
 PER_CLIP = "it exists only while one clip is drawn, and no model holds it"
 NEVER_PICKLED = {
+    "components.data.motion.track_discovery:_Follower": "lived within one call",
+    "components.data.motion.track_discovery:_Starts": "lived within one call",
     "components._compat.rendering:ReleasedRendering": "it exists only while a command draws",
     "components.data.media.decoder:VideoDecoder": "it holds an open file",
     "components.data.motion.cuts:CutDetector": "it exists only while a recording is read",

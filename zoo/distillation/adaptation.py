@@ -29,6 +29,7 @@ from registry.io import checkpoint, provenance
 from registry.io.atomic import write_json
 from registry.runtime.progress import track_progress, write_line
 from registry.thresholds import THRESHOLDS_KEY
+from registry.type_aliases import Array
 from zoo.distillation.detectors import (
     EMPTY_PREFIX,
     OVERSAMPLING,

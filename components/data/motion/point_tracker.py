@@ -48,7 +48,7 @@ MIN_LOGIT = 2 * math.log(MIN_PROBABILITY)
 EPSILON = 1e-6
 
 
-class FollowedPoints(NamedTuple):
+class FoundPoints(NamedTuple):
     """Points (T, J, 2), the probability (T, J) around them, and how usual they look, up to 1."""
 
     xy: Tensor
@@ -152,16 +152,16 @@ class PointTracker:
         logits[is_given] = -0.5 * (cell_distances(labels[is_given]) / LABEL_DEVIATION) ** 2
         return forward_backward(logits.clamp_(MIN_LOGIT, -MIN_LOGIT).exp_(), self.transitions)
 
-    def follow(self, labels: Tensor) -> FollowedPoints:
+    def follow(self, labels: Tensor) -> FoundPoints:
         """Return the tracks of points by their looks at their labels (T, J, 2), mostly NaN."""
         matches = self.match_labels(labels)
         return read_tracks(self.infer(MATCH_LOGIT * (matches - 1), labels), matches)
 
 
-def read_tracks(prob: Tensor, matches: Tensor) -> FollowedPoints:
+def read_tracks(prob: Tensor, matches: Tensor) -> FoundPoints:
     """Return the peaks of probabilities (T, J, G, G), and how well heatmaps support them."""
     xy = find_peaks(prob)
-    return FollowedPoints(xy, mass_around(prob, xy), (prob * matches).sum(dim=(2, 3)).clamp(0, 1))
+    return FoundPoints(xy, mass_around(prob, xy), (prob * matches).sum(dim=(2, 3)).clamp(0, 1))
 
 
 def _chain_flow(images: Sequence[Array]) -> Tensor:

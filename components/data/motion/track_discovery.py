@@ -24,7 +24,7 @@ from components.data.motion.point_tracker import (
     GRID_SIZE,
     MATCH_LOGIT,
     MIN_LOGIT,
-    FollowedPoints,
+    FoundPoints,
     PointTracker,
     Transition,
     blur,
@@ -46,7 +46,7 @@ MIN_TIP_SHARE = 0.5
 MAX_LIMB_SHARE = 0.5  # of the points, which go to limbs that pass each other
 
 
-class Discovered(NamedTuple):
+class FollowedPoints(NamedTuple):
     """Points (T, K, 2), and their confidence (T, K) from 0 to 1."""
 
     xy: Tensor
@@ -59,7 +59,7 @@ def discover_tracks(
     transitions: Sequence[Transition | None],
     count: int,
     seed: int,
-) -> Discovered:
+) -> FollowedPoints:
     """Return the tracks of ``count`` points that describe the subject's pose.
 
     Args:
@@ -95,17 +95,17 @@ def _to_labels(xy: Tensor, frame: int, masks: Tensor) -> Tensor:
     return labels
 
 
-def _to_tracks(found: FollowedPoints) -> Discovered:
-    return Discovered(found.xy, found.confidence)
+def _to_tracks(found: FoundPoints) -> FollowedPoints:
+    return FollowedPoints(found.xy, found.confidence)
 
 
-def _join(*groups: Discovered) -> Discovered:
-    return Discovered(*(torch.cat(field, dim=1) for field in zip(*groups)))
+def _join(*groups: FollowedPoints) -> FollowedPoints:
+    return FollowedPoints(*(torch.cat(field, dim=1) for field in zip(*groups)))
 
 
 def _follow_limbs(
     tracker: PointTracker, masks: Tensor, frames: Sequence[int], max_points: int
-) -> Discovered:
+) -> FollowedPoints:
     """Return the tracks of alike points on the limbs that pass each other, the feet first."""
     found: list[Tensor] = []  # (T, P, 2, 2) for each two limbs
     for frame in frames if any(tracker.transitions) else ():
@@ -122,7 +122,7 @@ def _follow_limbs(
             ]
     pairs = [each[:, rank] for rank in range(max_points) for each in found if rank < each.shape[1]]
     xy = torch.cat([torch.empty(len(masks), 0, 2), *pairs[: max_points // 2]], dim=1)
-    return Discovered(xy.nan_to_num(), xy[..., 0].isfinite().float())
+    return FollowedPoints(xy.nan_to_num(), xy[..., 0].isfinite().float())
 
 
 def _reach_ends(limbs: Tensor, masks: Tensor) -> Tensor:
@@ -140,7 +140,7 @@ def _reach_ends(limbs: Tensor, masks: Tensor) -> Tensor:
     return limbs
 
 
-def _refine(tracker: PointTracker, xy: Tensor, labels: Tensor) -> FollowedPoints:
+def _refine(tracker: PointTracker, xy: Tensor, labels: Tensor) -> FoundPoints:
     """Follow points (T, K, 2) again, by their looks in all keyframes, and keep them apart."""
     prob = None
     for _ in range(NUM_REFINEMENTS):
@@ -189,7 +189,11 @@ def _spread_points(weights: Tensor, count: int, generator: torch.Generator) -> T
 
 
 def _choose_covering(
-    candidates: Discovered, num_fixed: int, weights: Tensor, count: int, generator: torch.Generator
+    candidates: FollowedPoints,
+    num_fixed: int,
+    weights: Tensor,
+    count: int,
+    generator: torch.Generator,
 ) -> list[int]:
     """Return candidates of which each confidently covers most of what the earlier ones leave.
 
