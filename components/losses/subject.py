@@ -13,12 +13,12 @@ from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
 PRODUCER, PROVIDER = "pipelines/student", "datasets/subject_views (data.train)"
-VERDICTS = ("presence", "mirrored")
+CLASSIFIERS = ("presence", "mirrored")
 
 
 @LOSSES.register_module("losses/subject")
 class Subject(nn.Module):
-    """weight * (cross-entropy of the mask + presence * those of its two verdicts).
+    """weight * (cross-entropy of the mask + presence * those of its two classifiers).
 
     These say whether the subject is there, and whether it is mirrored. A negative target is
     unknown, and costs nothing.
@@ -55,18 +55,18 @@ class Subject(nn.Module):
                 need(outputs, f"extra.{name}_logits", PRODUCER),
                 need(batch, f"extra.{name}", PROVIDER),
             )
-            for name in VERDICTS
+            for name in CLASSIFIERS
         )
         return self.weight * (mask + self.presence * (presence + mirrored))
 
     def example(self, example: Any) -> tuple[Outputs, Batch]:
         """Return inputs for ``registry.check``."""
-        logits = {f"{name}_logits": example.uniform() for name in VERDICTS}
+        logits = {f"{name}_logits": example.uniform() for name in CLASSIFIERS}
         logits["mask_logits"] = example.uniform(1, 8, 8)
         mask, *truths = (
-            torch.ones_like(logits[f"{n}_logits"].detach()) for n in ("mask", *VERDICTS)
+            torch.ones_like(logits[f"{n}_logits"].detach()) for n in ("mask", *CLASSIFIERS)
         )
-        return Outputs(extra=logits), Batch(finder_mask=mask, extra=dict(zip(VERDICTS, truths)))
+        return Outputs(extra=logits), Batch(finder_mask=mask, extra=dict(zip(CLASSIFIERS, truths)))
 
 
 def _cross_entropy(logits: Tensor, target: Tensor) -> Tensor:

@@ -27,7 +27,7 @@ from registry.roles import PIPELINES
 
 MASK_UPSAMPLING = 4  # pixels of the mask along the side of one feature
 MIN_POOLED_WEIGHT = 1e-3  # of each feature, so that an empty mask pools the whole window
-NUM_VERDICTS = 2  # whether the subject is there, and whether it is mirrored
+NUM_IMAGE_LOGITS = 2  # whether the subject is there, and whether it is mirrored
 LOGITS = ("mask_logits", "presence_logits", "mirrored_logits")
 SMALL_PERCENTILE = 5
 SCORE_MOMENTUM = 0.05
@@ -122,7 +122,7 @@ class Student(BasePipeline):
         self.calibration, self.min_mean_score = calibration, min_mean_score
         self._mirrored_order = flip_order(num_landmarks, flip_pairs)
         self.subject_head = nn.Conv2d(
-            feature_channels, MASK_UPSAMPLING**2 + NUM_VERDICTS, 3, padding=1
+            feature_channels, MASK_UPSAMPLING**2 + NUM_IMAGE_LOGITS, 3, padding=1
         )
         self.register_buffer("adjacency", torch.zeros(num_landmarks, num_landmarks))
         self.register_buffer("window_scale", torch.tensor(DEFAULT_CROP_SCALE))
@@ -162,13 +162,13 @@ class Student(BasePipeline):
 
     def read_maps(self, maps: Tensor, subject_maps: Tensor, size: Sequence[int]) -> Outputs:
         """Return what the result of `compute_maps` says of images of this (height, width)."""
-        cells, verdicts = subject_maps.split((MASK_UPSAMPLING**2, NUM_VERDICTS), dim=1)
+        cells, logit_maps = subject_maps.split((MASK_UPSAMPLING**2, NUM_IMAGE_LOGITS), dim=1)
         mask_logits = F.pixel_shuffle(cells, MASK_UPSAMPLING)
         if mask_logits.shape[-2:] != tuple(size):
             mask_logits = F.interpolate(mask_logits, tuple(size), mode="bilinear")
         # These judge what is masked, and not its surroundings.
         weights = cells.detach().sigmoid().mean(dim=1, keepdim=True) + MIN_POOLED_WEIGHT
-        pooled = (weights * verdicts).sum(dim=(2, 3)) / weights.sum(dim=(2, 3))
+        pooled = (weights * logit_maps).sum(dim=(2, 3)) / weights.sum(dim=(2, 3))
         presence_logits, mirrored_logits = pooled.unbind(dim=1)
         landmarks: Landmarks = self.bottleneck(maps)
         # The head has seen no other animal, but the heatmaps of one are vague.

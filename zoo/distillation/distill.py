@@ -135,8 +135,11 @@ def distill(
                 cfg = _build_config(model, teacher, student_options)
         if crops and not (out / ADAPTATION_DIR).is_dir():
             _keep_to_data(data, subject, out)
-            with use_device(device):
-                _crop_as_teacher(model, data, out, subject)
+            if not (
+                out / "last.pth"
+            ).is_file():  # or the crops are whole, wherever the data are now
+                with use_device(device):
+                    _crop_as_teacher(model, data, out, subject)
         return _train(cfg, out, device)
 
 

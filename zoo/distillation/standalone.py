@@ -65,6 +65,8 @@ def prepare_data(model: Model, data: Path, out: Path, subject: str | None) -> No
     Raises:
         ConfigError: the data have no subject on which the teacher finds its points.
     """
+    if (out / POINTS_FILE).is_file():  # it is written last, and holds also if the data have moved
+        return
     if not is_prepared(data):
         assert model.preprocess is not None
         finder = model.preprocess.choose_finder(None, subject)
@@ -79,8 +81,7 @@ def prepare_data(model: Model, data: Path, out: Path, subject: str | None) -> No
             f"'{data}' holds no crops around a subject. Give the recording itself, or a set from "
             "`keypoint-zoo prepare video`."
         )
-    if not (out / POINTS_FILE).is_file():
-        write_teacher_points(model, store, out / POINTS_FILE)
+    write_teacher_points(model, store, out / POINTS_FILE)
 
 
 def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None:

@@ -183,7 +183,7 @@ def trains_student(out: Path) -> bool:
 
 
 def try_to_build(node: Mapping[str, Any]) -> tuple[Any, MissingWeightsError | None]:
-    """Return an encoder, or else None and why its pretrained weights cannot be had."""
+    """Return an encoder and None, or None and the error if its pretrained weights are missing."""
     try:
         with torch.random.fork_rng(devices=[]):
             torch.manual_seed(0)

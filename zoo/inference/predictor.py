@@ -167,11 +167,12 @@ class Predictor:
             if num_individuals is not None and num_individuals < 1:
                 raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
             self.top_down = TopDown.of_model(model, num_individuals)
-        elif num_individuals is not None and is_student(model):
-            raise ConfigError(
-                f"{name} is a student, which follows one subject. In place of --individuals, give "
-                "--regions, or --subject all."
-            )
+        elif is_student(model):
+            if num_individuals not in (None, 1):
+                raise ConfigError(
+                    f"{name} is a student, which follows one subject. In place of --individuals, "
+                    "give --regions, or --subject all."
+                )
         elif num_individuals is not None:
             raise ConfigError(
                 f"{name} has no detector, so it cannot count {noun.many}. Leave out --individuals."

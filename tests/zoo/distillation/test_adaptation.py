@@ -84,9 +84,9 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
         assert not torch.equal(old, new)
     assert share_found(zoo.predict(adapted, video).xy, truth, 120) > 0.85
     assert len(read_labels(out / "adaptation/crops.csv").files) == 12
-    boxes = json.loads((out / "adaptation/frames/instances.json").read_bytes())["annotations"]
-    left, top, side, _ = boxes[0]["bbox"]
-    scale = image_size(out / "adaptation/frames/0000.png")[0] / 600
+    coco = json.loads((out / "adaptation/frames/instances.json").read_bytes())
+    left, top, side, _ = coco["annotations"][0]["bbox"]
+    scale = image_size(out / "adaptation/frames" / coco["images"][0]["file_name"])[0] / 600
     assert np.array([left, top]) + side / 2 == pytest.approx(scale * truth[0, 0, 4], abs=4)
 
     weights = (out / "last.pth").read_bytes()

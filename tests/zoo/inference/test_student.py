@@ -263,3 +263,9 @@ def test_sides_change_places_when_a_turned_subject_is_seen_in_the_mirror():
     image[0, 4, 3] = image[1, 8, 11] = 1
     xy = 8 * (student.look(torch.stack((image, image.flip(-1))), compute_maps).xy + 1) - 0.5
     assert xy.round().tolist() == [[[3, 4], [11, 8]], [[4, 8], [12, 4]]]
+
+
+def test_one_individual_may_be_asked_of_a_student_as_of_any_model_of_fit():
+    frames = draw(lambda t: (60 + t, 60), 3)
+    tracks = zoo.predict(make_colour_student(), frames, num_individuals=1)
+    assert np.abs(tracks.xy[0, 0, 0] - (68, 54)).max() < 2
