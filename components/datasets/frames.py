@@ -197,8 +197,9 @@ class Frames(MapStyleDataset):
                 ]
             if not len(self._labelled):
                 raise ValueError(
-                    f"datasets/frames: no frame of '{root}' (half={half!r}) is annotated. Prepare "
-                    "it with --set annotations=FILE."
+                    f"datasets/frames: no frame of '{root}' (half={half!r}) is annotated. Name "
+                    "the labels as the dataset's annotations, or prepare it with --set "
+                    "annotations=FILE."
                 )
         self._identity_groups: list[Array] | None = None
         if id_sampling:

@@ -135,9 +135,8 @@ def distill(
                 cfg = _build_config(model, teacher, student_options)
         if crops and not (out / ADAPTATION_DIR).is_dir():
             _keep_to_data(data, subject, out)
-            if not (
-                out / "last.pth"
-            ).is_file():  # or the crops are whole, wherever the data are now
+            # After that file, the crops are whole, wherever the data are now.
+            if not (out / "last.pth").is_file():
                 with use_device(device):
                     _crop_as_teacher(model, data, out, subject)
         return _train(cfg, out, device)

@@ -52,6 +52,7 @@ from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, Recipe, load_recipe
 from zoo.fewshot.status import Status
 from zoo.fewshot.training import warm_start
 from zoo.fewshot.training.assembly import Assembler
+from zoo.fewshot.training.pseudo_labels import teach_tracks
 from zoo.fewshot.training.stage_loop import train_stages
 from zoo.models.load import load
 from zoo.models.model import Model
@@ -171,7 +172,8 @@ def _fit(
             f"--model compares two methods in a test, which needs {MIN_LABELLED_FRAMES} labels. "
             "Label more, or leave it out."
         )
-    if is_tested and (unused := sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)):
+    unused = sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)
+    if unused and is_tested and not recipe.is_student:
         message = f"{{option}} has no effect with {MIN_LABELLED_FRAMES} or more labels."
         write_line(Finding("unused_option", message, "note", option=unused[0]))
     initial_sizes = None
@@ -232,6 +234,8 @@ def _fit(
         plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known, is_tested)
         if init is not None and initial is not None:
             plan = warm_start.start_from(plan, initial, init)
+        if recipe.is_student and is_tested and not schedule.split:
+            plan = teach_tracks(plan)
         if not plan.final.folder(0).exists():
             budget.plan_first_stage()
         write_line(describe(budget, log))

@@ -125,7 +125,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
         elif stored["labels"] != settings["labels"]:
             raise other_labels_error(out)
         changed = _find_difference(stored, settings, finished, recipe)
-        if not changed and (out / TRIALS_DIR / PROPAGATED_FILE).is_file():
+        if not changed and any((out / TRIALS_DIR).glob(f"*{PROPAGATED_FILE}")):
             old, new = stored["variables"], settings["variables"]
             changed = next((key for key in PROPAGATION_VARIABLES if old[key] != new[key]), None)
         if changed:

@@ -63,6 +63,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         title = folder.resolve().name
         summary = _describe_training(run.config)
         crops = bool(run.config.get("data", {}).get(CROP_KEY))
+        is_named = bool(run.config.get("data", {}).get("annotated"))
         command = predict_command(ref, folder / "usual.json", crops_by_itself=crops)
         metrics_file = folder / "metrics.json"
         scores = (
@@ -77,6 +78,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         title = package.config["name"]
         summary = _describe_training(package.config["training"])
         crops = bool(package.config["preprocess"].get(CROP_KEY))
+        is_named = package.config["keypoints"]["semantics"] == "annotated"
         command = predict_command(ref, package.config.get("usual"), crops_by_itself=crops)
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
         images = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
@@ -84,7 +86,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         label_free = score(ref, without_labels=True)
     except ConfigError:  # its dataset is not on this machine
         label_free = []
-    findings = [*diagnose(scores, label_free)]
+    findings = [*diagnose(scores, label_free, is_named)]
     page = [f"<p>{html.escape(summary)}</p>", "<h2>Findings</h2>"]
     page += [f"<ul>{''.join(f'<li>{html.escape(line)}</li>' for line in findings)}</ul>"]
     for name, rows in {"Scores": scores, "Label-free scores": label_free}.items():
@@ -100,12 +102,15 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
     return path, findings
 
 
-def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
+def diagnose(
+    scores: Sequence[Row], label_free: Sequence[Row], is_named: bool = False
+) -> Iterator[str]:
     """Yield sentences that interpret the scores and say what to change.
 
     Args:
         scores: rows with baselines, as in metrics.json.
         label_free: rows of ``score_without_labels``.
+        is_named: whether the points were labelled, and so may rest or lie on each other.
     """
     for row in scores:
         yield from (f"{row['protocol']}: {line}." for line in describe_lack_of_gain(row))
@@ -127,7 +132,7 @@ def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
         else:
             yield f"{model_text}, no better than {baseline_text}. Do not rely on it."
     by_protocol = {row["protocol"]: row for row in label_free}
-    extra = by_protocol.get("health", {}).get("extra", {})
+    extra = {} if is_named else by_protocol.get("health", {}).get("extra", {})
     for failure, advice in HEALTH_ADVICE.items():
         if count := round(extra.get(failure, 0)):
             yield f"Landmarks {advice.format(count)}"

@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
 from components.diagnostics.exchanges import Exchange
 from registry.config.files import locate_config
@@ -166,6 +167,14 @@ def test_a_student_resumes_after_a_move_and_is_continued_with_more_labels(
         return main([*args, "--cfg-options", *options])
 
     assert fit(project, "--out", project / "out") == 0
+    taught = {
+        run: read_labels(project / f"out/trials/{run}_propagated.csv")
+        for run in ("all", "without_1")
+    }
+    times = {run: [int(name[-6:]) for name in each.frames] for run, each in taught.items()}
+    assert times["all"] == list(range(LENGTH))
+    assert min(times["without_1"]) == 16  # it is tested on the labels of frames 0 and 10
+    assert np.nanmedian(np.abs(taught["all"].xy[:, 0] - [walk(t) for t in range(LENGTH)])) < 2
     moved = project.rename(tmp_path / "moved")
     monkeypatch.setattr(conclusion, "find_exchanges", lambda *_: [Exchange(0, 1, 5)])
     capsys.readouterr()

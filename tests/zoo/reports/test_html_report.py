@@ -48,6 +48,7 @@ def test_useless_landmarks_are_reported():
         "Landmarks jitter from frame to frame. Smooth them",
         "Landmarks do not follow when the image is rotated or shifted. Train longer.",
     ]
+    assert not [*diagnose([], [bad], is_named=True)]
     healthy = row("health", 0.0, **{"dead": 0.0, "duplicates": 0.0, "on the background": 0.0})
     assert [*diagnose([], [healthy])] == ["Every landmark moves with the foreground."]
 

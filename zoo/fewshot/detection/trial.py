@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import torch
 
 from components.data.media.resize import Crop, fit_affine, to_normalized, to_pixels
 from components.data.store.reader import FrameStore
@@ -16,12 +15,12 @@ from components.visualization.images import write_png
 from registry.config.loader import load_config
 from registry.contract import need
 from registry.data.loader import evenly_spaced
-from registry.runtime.device import select_device
 from registry.runtime.progress import log_to, write_line
 from registry.training.runner import train
 from registry.type_aliases import Array
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
 from zoo.fewshot.detection.held_out import Boxes, cut, halves, to_window
+from zoo.fewshot.evaluation.batch_predict import to_batch
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.training.part_training import length_options, write_image_dataset
 
@@ -114,6 +113,5 @@ def _train(
 
 def _predict(model: Any, view: View) -> Array:
     """Return the keypoints (J, 2) in pixels of the whole frame."""
-    image = torch.from_numpy(view[0]).to(select_device()).movedim(-1, 0)[None] / 255
-    xy = need(model.predict(image), "landmarks").xy[0].cpu().numpy()
+    xy = need(model.predict(to_batch([view[0]])), "landmarks").xy[0].cpu().numpy()
     return to_pixels(xy, fit_affine((0, 0), crop=view[1]))

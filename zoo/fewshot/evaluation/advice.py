@@ -6,13 +6,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Literal
 
-import numpy as np
-import torch
-
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.runtime.device import select_device
 from registry.type_aliases import Array
+from zoo.fewshot.evaluation.batch_predict import to_batch
 from zoo.fewshot.planning.schedule import StageScores
 from zoo.fewshot.planning.timing import time_call
 from zoo.inference.chain.pose import video_options
@@ -54,6 +52,5 @@ def crops_per_second(folder: Path, images: Sequence[Array]) -> float:
     assert model.preprocess is not None
     if getattr(model, "feature_encoder", None) is not None and select_device().type == "cpu":
         images = images[:1]  # a batch is no faster, and would take seconds
-    pixels = np.stack([model.preprocess.fitted(image)[0] for image in images])
-    batch = torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
+    batch = to_batch([model.preprocess.fitted(image)[0] for image in images])
     return len(batch) / time_call(lambda: model.predict(batch, **video_options(model)))

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
+import torch
+from torch import Tensor
 
+from registry.runtime.device import select_device
 from registry.type_aliases import Array
 from zoo.inference.chain.detection import WholeFrames
 from zoo.inference.chain.estimates import Estimates
@@ -15,6 +18,11 @@ from zoo.inference.chain.pose import PoseEstimator
 from zoo.recordings.frame import Frame
 
 BATCH_SIZE = 8
+
+
+def to_batch(images: Sequence[Array]) -> Tensor:
+    """Return images (S, S, 3) uint8 as a batch (B, 3, S, S) in [0, 1], on the selected device."""
+    return torch.from_numpy(np.stack(images)).to(select_device()).movedim(-1, 1) / 255
 
 
 def predict_keypoints(model: Any, images: Sequence[Array]) -> tuple[Array, Array]:

@@ -91,6 +91,12 @@ def from_normalized(
     return replace(labels, frames=[frame_name(store, frame) for frame in distinct], places=places)
 
 
+def add_poses(store: FrameStore, labels: Labels, poses: Mapping[FrameId, Array]) -> Labels:
+    """Return labels together with poses (J, 2) in [-1, 1] of other frames."""
+    own = zip(labels.row_places, normalize(store, labels))
+    return from_normalized(store, [*poses.items(), *own])
+
+
 def normalize(store: FrameStore, labels: Labels) -> Array:
     """Return the keypoints (N, J, 2) float32 in [-1, 1] of the windows of their frames."""
     xy = np.empty(labels.xy.shape, np.float32)

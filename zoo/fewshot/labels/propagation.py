@@ -1,4 +1,4 @@
-"""Turn one to three labelled frames into labels for the frames around them."""
+"""Turn labelled frames of a video into labels for the frames around them."""
 
 from __future__ import annotations
 
@@ -31,10 +31,11 @@ from registry.runtime.device import select_device
 from registry.runtime.precision import convert_network, select_precision
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
+from zoo.fewshot.evaluation.batch_predict import to_batch
 from zoo.fewshot.labels.empty_frames import read_empty
 from zoo.fewshot.labels.label_table import (
     FrameId,
-    from_normalized,
+    add_poses,
     is_in_sequence,
     normalize,
     single_poses,
@@ -53,12 +54,60 @@ MIN_UPRIGHT_SHARE = 0.9  # of the propagated poses; the others may be wrong
 MAX_TILT_DEG = 60  # of a subject that leans or jumps, but does not turn as if seen from above
 
 
+class Keyframes:
+    """The frames around the labels of a set, as the tracker sees them.
+
+    Without a backbone, patches of pixels are compared.
+    """
+
+    def __init__(self, store: FrameStore, recipe: Recipe, has_backbone: bool) -> None:
+        self._store, self._drops_turned = store, recipe.is_student
+        labelled = single_poses(store).row_places
+        starts = [frame for frame in labelled if is_in_sequence(store, frame)]
+        around = select_around(store.lengths, starts, round(recipe.cfg["propagation_frames"]))
+        self._frames = frames = sorted({*around, *labelled})
+        self.unlabelled = {*around} - {*labelled, *read_empty(store)}
+        node = _describe_backbone(recipe) if has_backbone or recipe.is_student else {}
+        backbone = _load_backbone(node) if node else None
+        size = node.get("input_size", 2 * recipe.cfg["image_size"])
+        resized = FrameStore(store.root, FLOW_SIZE, cache=False)
+        features, masks = [], []
+        for frame in track_progress(frames, len(frames), "following the labels"):
+            if backbone is None:
+                features.append(_pixel_patches(resized.image(*frame)))
+            else:
+                features.append(_encode(backbone, fit_image(store.detailed(*frame), size)[0]))
+            has_masks = has_training_masks(store.finding(frame[0]))
+            mask = resized.subject_mask(*frame) if has_masks else None
+            masks.append(mask_to_grid(np.zeros((1, 1)) if mask is None else mask))
+        self._features, self._masks = torch.stack(features), torch.stack(masks)
+        self._transitions = [_transition(resized, *pair) for pair in pairwise(frames)]
+
+    def follow(self, labels: Labels) -> dict[FrameId, Array]:
+        """Return the poses (J, 2) in [-1, 1] that some labels give the `unlabelled` frames."""
+        poses = normalize(self._store, labels)
+        starts = torch.full((len(self._frames), *poses.shape[1:]), torch.nan)
+        starts[[self._frames.index(frame) for frame in labels.row_places]] = torch.from_numpy(poses)
+        starts[(starts.abs() > 1).any(dim=-1)] = torch.nan  # outside of the crop
+        if starts.isnan().all():
+            return {}
+        tracks = propagate_keypoints(self._features, self._transitions, starts, self._masks)
+        least = max(MIN_FOUND_SHARE * np.isfinite(poses[..., 0]).sum(axis=1).min(), 1)
+        return {
+            frame: xy
+            for frame, xy in zip(self._frames, tracks.numpy())
+            if frame in self.unlabelled and np.isfinite(xy[:, 0]).sum() >= least
+            # A student mirrors a subject that has turned round, and exchanges its sides.
+            if not (self._drops_turned and _has_turned(xy, poses))
+        }
+
+
 def open_propagated(
     store: FrameStore, recipe: Recipe, out: Path, *, has_backbone: bool, has_begun: bool
 ) -> tuple[Path, FrameStore]:
     """Return the file of the labels with their propagated copies, and the set with these labels.
 
-    A ``fit`` that has begun keeps its file. Without a backbone, patches of pixels are compared.
+    A ``fit`` that has begun keeps its file.
 
     Raises:
         ConfigError: the pose is not found again in any other frame.
@@ -66,25 +115,18 @@ def open_propagated(
     file = out / TRIALS_DIR / PROPAGATED_FILE
     if not (has_begun and file.is_file()):
         labels = single_poses(store)
-        given = dict(zip(labels.row_places, normalize(store, labels)))
         if store.has_whole_frames:
             _warn_of_whole_frames(store, labels)
-        found = _propagate(store, given, recipe, has_backbone)
-        excluded = {*read_empty(store), *given}
-        tried = {frame: xy for frame, xy in found.items() if frame not in excluded}
-        num_given = np.isfinite(labels.xy[..., 0]).sum(axis=1).min()
-        least = max(MIN_FOUND_SHARE * num_given, 1)
-        found = {f: xy for f, xy in tried.items() if np.isfinite(xy[:, 0]).sum() >= least}
-        if recipe.is_student:  # it mirrors a subject that has turned round, and exchanges its sides
-            poses = np.stack(list(given.values()))
-            found = {f: xy for f, xy in found.items() if not _has_turned(xy, poses)}
+        keyframes = Keyframes(store, recipe, has_backbone)
+        found = keyframes.follow(labels)
         if not found:
             raise ConfigError(
                 f"'{store.root}': the labelled points are not found again in the frames around "
                 "them. Label more frames with keypoint-zoo annotate."
             )
-        write_labels(file, from_normalized(store, (found | given).items()))
-        write_line(f"found the labelled pose again in {len(found)} of {len(tried)} other frames")
+        write_labels(file, add_poses(store, labels, found))
+        count = f"{len(found)} of {len(keyframes.unlabelled)}"
+        write_line(f"found the labelled pose again in {count} other frames")
         _warn_of_lost_points(labels, np.stack(list(found.values())))
     return file, FrameStore(store.root, annotations=str(file))
 
@@ -121,34 +163,6 @@ def _has_turned(pose: Array, labels: Array) -> bool:
     return bool((find_mirrored(pose, labels) & find_mirrored(pose, labels, upright=True)).all())
 
 
-def _propagate(
-    store: FrameStore, given: dict[FrameId, Array], recipe: Recipe, has_backbone: bool
-) -> dict[FrameId, Array]:
-    starts = [frame for frame in given if is_in_sequence(store, frame)]
-    frames = select_around(store.lengths, starts, round(recipe.cfg["propagation_frames"]))
-    frames = sorted({*frames, *given})
-    missing = np.full((len(store.keypoint_names), 2), np.nan, np.float32)
-    labels = torch.from_numpy(np.stack([given.get(frame, missing) for frame in frames]))
-    labels[(labels.abs() > 1).any(dim=-1)] = torch.nan  # outside of the crop
-    if labels.isnan().all():
-        return {}
-    node = _describe_backbone(recipe) if has_backbone or recipe.is_student else {}
-    backbone = _load_backbone(node) if node else None
-    size = node.get("input_size", 2 * recipe.cfg["image_size"])
-    resized = FrameStore(store.root, FLOW_SIZE, cache=False)
-    features, masks = [], []
-    for frame in track_progress(frames, len(frames), "following the labels"):
-        if backbone is None:
-            features.append(_pixel_patches(resized.image(*frame)))
-        else:
-            features.append(_encode(backbone, fit_image(store.detailed(*frame), size)[0]))
-        mask = resized.subject_mask(*frame) if has_training_masks(store.finding(frame[0])) else None
-        masks.append(mask_to_grid(np.zeros((1, 1)) if mask is None else mask))
-    transitions = [_transition(resized, *pair) for pair in pairwise(frames)]
-    xy = propagate_keypoints(torch.stack(features), transitions, labels, torch.stack(masks))
-    return dict(zip(frames, xy.numpy()))
-
-
 def _transition(store: FrameStore, first: FrameId, second: FrameId) -> Transition | None:
     (clip, start), (other, stop) = first, second
     # where the keyframes of two labels meet, they are up to two steps apart
@@ -177,8 +191,7 @@ def _load_backbone(node: dict[str, Any]) -> Any:
 
 @torch.no_grad()
 def _encode(backbone: Any, image: Array) -> Tensor:
-    pixels = torch.from_numpy(image).to(select_device()).movedim(-1, 0)[None] / 255
-    maps: Tensor = need(as_encoding(backbone(pixels)), "maps")
+    maps: Tensor = need(as_encoding(backbone(to_batch([image]))), "maps")
     return maps[0].float().cpu()
 
 

@@ -109,13 +109,15 @@ class Runs:
         return bool(last and not first)
 
     def unlabelled(self, run: Run, count: int) -> list[FrameId]:
-        """Return those of ``count`` evenly spaced frames that may get pseudo-labels in a run.
+        """Return those of ``count`` evenly spaced frames that may get pseudo-labels in a run."""
+        sampled = evenly_spaced(int(self.store.lengths.sum()), count)
+        return self.select_untested(run, locate_frames(self.store, sampled))
 
-        A fold run takes none from the recordings or stretches that it is tested on.
-        """
+    def select_untested(self, run: Run, frames: Sequence[FrameId]) -> list[FrameId]:
+        """Return the unlabelled frames beyond the recordings or stretches that test a run."""
         store = self.store
-        sampled = np.array(evenly_spaced(int(store.lengths.sum()), count), int)
-        frames = locate_frames(store, sampled)
+        starts = np.cumsum(store.lengths) - store.lengths
+        sampled = np.array([starts[clip] + t for clip, t in frames], int)
         if self.by_recording:
             fold_of = dict(zip(_recordings(store, self.labels.row_places), self.folds))
             folds = np.array([fold_of.get(name, -1) for name in _recordings(store, frames)])

@@ -28,7 +28,7 @@ from registry.runtime.progress import track_progress
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.work_dir import load_pipeline
 from registry.type_aliases import Array
-from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
+from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE, to_batch
 from zoo.fewshot.labels.label_table import normalize
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
@@ -211,8 +211,7 @@ class Assembler:
 def iter_batches(images: Sequence[Array]) -> Iterator[Tensor]:
     """Yield images (S, S, 3) uint8 as batches (B, 3, S, S) in [0, 1], on the selected device."""
     for start in range(0, len(images), BATCH_SIZE):
-        pixels = np.stack(images[start : start + BATCH_SIZE])
-        yield torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
+        yield to_batch(images[start : start + BATCH_SIZE])
 
 
 def to_points(batches: Iterable[Landmarks]) -> Array:
@@ -224,6 +223,5 @@ def to_points(batches: Iterable[Landmarks]) -> Array:
 def _labelled_batch(plan: Runs) -> tuple[torch.Tensor, torch.Tensor]:
     """Return some labelled images (F, 3, S, S) in [0, 1], and their keypoints (F, J, 2)."""
     sample = plan.final.labels.select(evenly_spaced(len(plan.final.labels), NUM_BATCH_NORM_FRAMES))
-    images = torch.from_numpy(np.stack([plan.store.image(*frame) for frame in sample.row_places]))
-    labels = torch.from_numpy(normalize(plan.store, sample))
-    return images.movedim(-1, 1) / 255, labels.float()
+    images = to_batch([plan.store.image(*frame) for frame in sample.row_places])
+    return images.cpu(), torch.from_numpy(normalize(plan.store, sample))

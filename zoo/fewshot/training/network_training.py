@@ -9,19 +9,17 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from components.data.store.reader import FrameStore
 from registry import plugins
 from registry.config.loader import load_config
 from registry.findings import Finding, warn
 from registry.runtime.progress import log_to, write_line
 from zoo.distillation.students import train_student
-from zoo.fewshot.labels.label_table import single_poses
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE
 from zoo.fewshot.recipe import FEATURES, PIXELS
 from zoo.fewshot.training.assembly import Assembler
 from zoo.fewshot.training.head_training import train_head, write_images
-from zoo.fewshot.training.pseudo_labels import hidden_probabilities
+from zoo.fewshot.training.pseudo_labels import hidden_probabilities, read_taught
 from zoo.moved_projects import frames_key
 from zoo.training.part_training import length_options
 from zoo.training.process_pool import run_in_processes
@@ -78,28 +76,23 @@ def _train_jobs(
 
 def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
     settings, previous = plan.schedule.stages[stage], run.folder(max(stage - 1, 0))
-    file, labels, hidden = previous / PSEUDO_LABELS_FILE, run.labels, None
+    labels, options = run.labels, dict[str, Any]()
     if stage:
-        labels = single_poses(FrameStore(plan.store.root, annotations=str(file)))
-        hidden = hidden_probabilities(run, labels)
+        labels, options = read_taught(plan, run, previous / PSEUDO_LABELS_FILE)
     if part == FEATURES:
+        hidden = hidden_probabilities(run, labels) if stage else None
         unlabelled = set(plan.unlabelled(run, settings.num_unlabelled))
         rows = [row for row, frame in enumerate(labels.row_places) if frame in unlabelled]
         train_head(plan, run, stage, labels.select(rows), hidden)
         return
     share = 1 if run.fold is None else plan.schedule.fold_ratio
     iterations = math.ceil(share * settings.iterations)
-    options: dict[str, Any] = length_options(
-        run.cfg, iterations, settings.batch_factor, settings.lr_factor
-    )
+    options |= length_options(run.cfg, iterations, settings.batch_factor, settings.lr_factor)
     if run.fold is not None:  # only the final run becomes a model that describes its images
         options |= {"train.measure_images": False, "train.panels_every": 0}
     if stage:
-        options[f"{frames_key(run.cfg)}.annotations"] = str(file.absolute())
         options[f"{frames_key(run.cfg)}.exclude_fold"] = None
         options["train.init"] = dict.fromkeys(plan.recipe.pixel_parts, previous.name)
-        if run.cfg["losses"].get("hidden"):
-            options["losses.hidden.probabilities"] = hidden
         if run.cfg["losses"].get("annotated"):
             options["losses.annotated.deviation"] = plan.recipe.cfg["self_training_deviation"]
     cfg = plan.refine(load_config(run.cfg, options), stage)

@@ -1,9 +1,12 @@
-"""Label unlabelled frames with the model of one stage of a ``fit``, for the next stage."""
+"""Label the unlabelled frames of a ``fit``: by tracking, or with the model of the last stage."""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 from itertools import product
+from pathlib import Path
+from typing import Any
 
 import numpy as np
 
@@ -11,16 +14,51 @@ from components.data.formats.labels import Labels
 from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import FrameStore
 from components.ops.flips import flip_order
+from registry.config.loader import load_config
 from registry.type_aliases import Array
-from zoo.fewshot.labels.label_table import FrameId, from_normalized, normalize, write_labels
+from zoo.fewshot.labels.label_table import (
+    FrameId,
+    add_poses,
+    from_normalized,
+    normalize,
+    single_poses,
+    write_labels,
+)
+from zoo.fewshot.labels.propagation import Keyframes
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
-from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE
+from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
+from zoo.moved_projects import frames_key
 
 # A keypoint gets no pseudo-label in its least confident frames, unless even there it is confident.
 DROPPED_SHARE, CONFIDENT_MASS, MIN_MASS = 0.25, 0.75, 0.2
 TRACKING_RADIUS_FRAMES = 3  # longer tracks are no more accurate than the model
+
+
+def teach_tracks(plan: Runs) -> Runs:
+    """Return the plan of a student in which each run also learns the tracks of its own labels.
+
+    From a few frames alone, it often fails to learn which of two legs is which.
+    """
+    get_keyframes, runs = cache(lambda: Keyframes(plan.store, plan.recipe, False)), []
+    for run in plan.runs:
+        file = run.path.with_name(f"{run.path.name}_{PROPAGATED_FILE}")
+        if not (run.folder(0) / "last.pth").is_file():
+            found = get_keyframes().follow(run.labels)
+            poses = {frame: found[frame] for frame in plan.select_untested(run, list(found))}
+            write_labels(file, add_poses(plan.store, run.labels, poses))
+        runs.append(replace(run, cfg=load_config(run.cfg, read_taught(plan, run, file)[1])))
+    return replace(plan, runs=runs)
+
+
+def read_taught(plan: Runs, run: Run, file: Path) -> tuple[Labels, dict[str, Any]]:
+    """Return a run's labels and pseudo-labels, and the options with which it learns that file."""
+    labels = single_poses(FrameStore(plan.store.root, annotations=str(file)))
+    options: dict[str, Any] = {f"{frames_key(run.cfg)}.annotations": str(file.absolute())}
+    if run.cfg["losses"].get("hidden"):
+        options["losses.hidden.probabilities"] = hidden_probabilities(run, labels)
+    return labels, options
 
 
 def has_pseudo_labels(plan: Runs, stage: int) -> bool:
@@ -63,10 +101,8 @@ def _pseudo_labels(assembler: Assembler, run: Run, stage: int, teacher: Ensemble
         for frame, predicted, keep in zip(frames, xy, confident):
             points[frame] = np.where(keep, predicted, points.get(frame, np.nan))
     labelled = set(plan.labels.row_places)  # the held-out ones must get no label at all
-    poses = [(f, xy) for f, xy in points.items() if f not in labelled and np.isfinite(xy).any()]
-    return from_normalized(
-        store, [*poses, *zip(run.labels.row_places, normalize(store, run.labels))]
-    )
+    poses = {f: xy for f, xy in points.items() if f not in labelled and np.isfinite(xy).any()}
+    return add_poses(store, run.labels, poses)
 
 
 def _missing_share(run: Run, labels: Labels) -> Array:

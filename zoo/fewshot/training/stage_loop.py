@@ -70,7 +70,11 @@ def train_stages(
         budget.save()
         if is_new:
             _announce(schedule, index, assembler.out)
+        may_go_on = not schedule.is_complete and schedule.minutes is not None
         if index + 1 == len(schedule.stages) and not budget.add_stage():
+            if may_go_on and not is_fresh:
+                with log_to(None):
+                    write_line("the minutes that are left are too few for another stage")
             break
         status.show(f"stage {index + 2}", budget.seconds_left())
         start = budget.seconds
