@@ -98,6 +98,7 @@ class PredictThresholds:
             detector for any size then only measures the zoom on its crops. Up to 1, it also spares
             a video that search if the measured zoom has this score, or if the detector is sure of
             a size near the usual one and the pose has ``min_mean_score``.
+        min_keypoint_score: a keypoint with a lower score is left out, as with ``min_score``.
         same_crop_distance: crops of two zooms count as one if their centres and their sides differ
             by less. That spares passes of a slow network.
         max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
@@ -187,6 +188,7 @@ class PredictThresholds:
     max_flow_misses: float = 0.3
     zoom_frame_interval: int = 1
     clear_zoom_score: float = 1000.0
+    min_keypoint_score: float = 0.0
 
     def __post_init__(self) -> None:
         for item in fields(self):

@@ -10,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from components.data.figure_rendering.drawing import Placed
 from components.data.figure_rendering.motion_capture import list_pose_files, read_pose_files
 from components.data.figure_rendering.pose_sheet import draw_pose_sheet
 from components.data.figure_rendering.scenes import FigureFrame, Scene, Setting
@@ -48,8 +49,9 @@ class Figures(GeneratedClips):
         image_size: side of the square images.
         clips: number of clips.
         frames_per_clip: length of a clip.
-        skeleton: "person", who has the 14 keypoints of Leeds Sports Pose; "horse", with 16; or a
-            YAML file with the joints, limbs and coverings of another species.
+        skeleton: "person", who has the 14 keypoints of Leeds Sports Pose; "varied_person", who also
+            has fingers, jackets and long hair; "horse", with 16; or a YAML file with the joints,
+            limbs and coverings of another species.
         keypoints: the skeleton's joints that are labelled, in this order; None for its own choice.
         poses: a BVH, .npz or .npy file of 3D poses, or a folder of them; None to draw poses from
             the skeleton's joint limits.
@@ -72,6 +74,7 @@ class Figures(GeneratedClips):
         limits: (joint, limits) pairs that replace the joint limits of the skeleton's file.
         framed: the joints that a crop is centred on and `figure_size` measures; by default, the
             keypoints.
+        plain: the share of the scenes whose backdrop is a plain wall, from 0 to 1.
     """
 
     _name = NAME
@@ -103,6 +106,7 @@ class Figures(GeneratedClips):
         seed: int = 0,
         limits: Sequence[tuple[str, Sequence[Sequence[float]]]] = (),
         framed: Sequence[str] = (),
+        plain: float = 0.0,
     ) -> None:
         super().__init__(split, image_size, clips, frames_per_clip, seed)
         check_choices(NAME, view=(view, tuple(FIGURE_SIZES)))
@@ -111,6 +115,7 @@ class Figures(GeneratedClips):
         figure_size = figure_size or FIGURE_SIZES[view]
         check_range(NAME, "figure_size", figure_size, 0.02, 2)
         check_range(NAME, "lying", (lying, lying), 0, 1)
+        check_range(NAME, "plain", (plain, plain), 0, 1)
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
         species = read_skeleton(skeleton, dict(limits))
         files = [] if poses is None else list_pose_files(poses)
@@ -136,6 +141,7 @@ class Figures(GeneratedClips):
             lying,
             view == "studio",
             tuple(map(species.names.index, framed)),
+            plain,
         )
         self.backgrounds, self.label_hidden = backgrounds, label_hidden
         self.keypoint_names = species.keypoint_names
@@ -156,6 +162,16 @@ class Figures(GeneratedClips):
         """Return frame `index` with the keypoints, in pixels, and the masks of all its figures."""
         clip, t = self._locate(index)
         return self._scene(clip).render(t)
+
+    def place(self, index: int) -> Placed:
+        """Return the first figure of frame `index`, with its surfaces and its joints in 3D."""
+        clip, t = self._locate(index)
+        return self._scene(clip).place(t)[0]
+
+    @property
+    def joint_names(self) -> tuple[str, ...]:
+        """All joints of the skeleton, in the order of `place`."""
+        return self._setting.skeleton.names
 
     def write_preview(self, folder: Path) -> str:
         """Draw twelve of `poses` into ``poses.png``, and return a line that says so, or nothing.

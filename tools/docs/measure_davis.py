@@ -189,7 +189,7 @@ def main(words: Sequence[str] | None = None) -> None:
             by_clip[name] = json.loads(file.read_bytes())
             print(name, by_clip[name])
         records = [score | {"model": model} for score in average_clips(by_clip)]
-        if entry.endswith("-student"):  # all their clips served for tuning
+        if names == CLIPS_WITH_JOINTS:  # all of these served for tuning
             records = [score for score in records if not score["benchmark"].endswith("-untuned")]
         report(entry, records, record=args.record)
 

@@ -113,7 +113,8 @@ class LivePredictor:
         with eval_mode(predictor.model):
             self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
-        self._min_score, self.zoom = min_score, self._chain.zoom
+        self._min_score = max(min_score, predictor.model.predict_thresholds.min_keypoint_score)
+        self.zoom = self._chain.zoom
         if examples:
             with eval_mode(predictor.model):
                 self._check_example(examples[0])

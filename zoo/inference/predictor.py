@@ -467,7 +467,8 @@ class Predictor:
         if (regions := recording.regions) is not None:
             for index, track in enumerate(points.swapaxes(0, 1)):
                 track[~regions.region_of(index).contains(track)] = np.nan
-        points[points[..., 2] < self.min_score, :2] = np.nan
+        min_score = max(self.min_score, self.model.predict_thresholds.min_keypoint_score)
+        points[points[..., 2] < min_score, :2] = np.nan
         num_frames = len(points)
         fps, times = recording.timing(num_frames, self.fps)
         # A recording without animals has the same columns as any other.

@@ -32,6 +32,15 @@ def random_backdrop(size: tuple[int, int], photo: Callable[[Rng], Array] | None,
     return cv2.cvtColor(image, cv2.COLOR_RGB2RGBA).astype(np.float32) / 255
 
 
+def plain_backdrop(size: tuple[int, int], rng: Rng) -> Array:
+    """Return a wall of one colour in uneven light, as `random_backdrop` would."""
+    brightness = rng.uniform(-0.1, 1.15)  # so that some are black or white
+    colour = brightness * random_tint(rng, rng.uniform(0, 0.5))
+    light = 1 + rng.uniform(0, 0.15) * smooth_noise(rng, size[::-1], max(size) / 2)
+    wall = (light[..., None] * np.append(colour, 1)).clip(0, 1)
+    return np.asarray(wall, np.float32)
+
+
 def draw_thing(image: Array, at: Array, unit: float, seed: int) -> Array:
     """Draw a ball, a stick or a board at a pixel (2,); return what it covers, (H, W) bool."""
     rng, mask = np.random.default_rng(seed), np.zeros(image.shape[:2], np.uint8)

@@ -12,7 +12,7 @@ import cv2
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from components.data.figure_rendering.backdrops import draw_thing, random_backdrop
+from components.data.figure_rendering.backdrops import draw_thing, plain_backdrop, random_backdrop
 from components.data.figure_rendering.drawing import Placed, random_light, rasterize, shade
 from components.data.figure_rendering.posing import forward_kinematics, interpolate, random_pose
 from components.data.figure_rendering.skeleton import Skeleton
@@ -56,6 +56,7 @@ class Setting:
     lying: float = 0.0
     is_studio: bool = False
     framed: tuple[int, ...] = ()  # joints; none for the keypoints
+    plain: float = 0.0
 
 
 class _Actor(NamedTuple):
@@ -84,7 +85,7 @@ class Scene:
 
     def render(self, frame: int) -> FigureFrame:
         """Draw a frame."""
-        setting, placed, rng = self._setting, self._place(frame), self._rng(2)
+        setting, placed, rng = self._setting, self.place(frame), self._rng(2)
         skeleton, (width, height) = setting.skeleton, setting.size
         unit = self._actors[0].scale * skeleton.size if placed else min(setting.size) / 2
         layers, light = rasterize(placed, setting.size), random_light(rng)
@@ -118,6 +119,8 @@ class Scene:
 
     @cached_property
     def _backdrop(self) -> Array:
+        if (rng := self._rng(5)).random() < self._setting.plain:
+            return plain_backdrop(self._setting.size, rng)
         return random_backdrop(self._setting.size, self._setting.photo, self._rng(4))
 
     @cached_property
@@ -176,7 +179,8 @@ class Scene:
         )
         return _Actor(poses, view, scale, places)
 
-    def _place(self, frame: int) -> list[Placed]:
+    def place(self, frame: int) -> list[Placed]:
+        """Return the figures of a frame, with their surfaces and their joints in 3D."""
         parts = zip(self._figures, self._pose(frame), self._actors)
         return [Placed(figure, *posed, actor.scale) for figure, posed, actor in parts]
 

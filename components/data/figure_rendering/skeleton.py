@@ -17,7 +17,9 @@ import yaml
 from registry.errors import ConfigError
 from registry.type_aliases import Array
 
-SHIPPED = {name: Path(__file__).with_name(f"{name}.yaml") for name in ("person", "horse")}
+SHIPPED = {
+    name: Path(__file__).with_name(f"{name}.yaml") for name in ("person", "varied_person", "horse")
+}
 LEFT, RIGHT = "left_", "right_"
 _LEFT_MARKS = (  # how a name tells the left side, the surest way first
     "Left|left|LEFT",
@@ -40,6 +42,7 @@ class Limb:
     widths: Array  # (N,), at even steps along it: its diameters from side to side
     depths: Array  # the same from front to back
     shifts: Array  # how far its centre lies in front of the line between the joints
+    probability: float = 1.0  # that a figure has it
 
 
 @dataclass(frozen=True)
@@ -113,7 +116,7 @@ class Skeleton:
 
 
 def read_skeleton(file: str = "person", limits: Mapping[str, Any] | None = None) -> Skeleton:
-    """Read a YAML file, or the one that is shipped as "person" or "horse".
+    """Read a YAML file, or one that is shipped: "person", "varied_person" or "horse".
 
     ``limits`` replace those that the file gives for some of its joints.
 
@@ -122,7 +125,7 @@ def read_skeleton(file: str = "person", limits: Mapping[str, Any] | None = None)
     """
     path = SHIPPED.get(file) or Path(file)
     try:
-        skeleton = _parse(content := yaml.safe_load(path.read_bytes()))
+        skeleton = _parse(content := _add_base(yaml.safe_load(path.read_bytes())))
         for name, ranges in (limits or {}).items():
             if name not in content["joints"]:
                 raise ValueError(f"limits names '{name}', which is none of the file's joints")
@@ -132,6 +135,19 @@ def read_skeleton(file: str = "person", limits: Mapping[str, Any] | None = None)
         problem = error.strerror if isinstance(error, OSError) else " ".join(str(error).split())
         hint = f"{SHIPPED['person']} is an example of a skeleton."
         raise ConfigError(f"{path}: {problem}. {hint}") from error
+
+
+def _add_base(content: Any) -> Any:
+    """Return a file's content, with the entries that it takes from the shipped one of ``base``."""
+    if not isinstance(content, dict) or "base" not in content:
+        return content
+    if (name := str(content.pop("base"))) not in SHIPPED:
+        raise ValueError(f"base is '{name}', and must be one of {', '.join(SHIPPED)}")
+    base = _add_base(yaml.safe_load(SHIPPED[name].read_bytes()))
+    for key, own in content.items():
+        are_tables = isinstance(own, dict) and isinstance(base.get(key), dict)
+        base[key] = base[key] | own if are_tables else own
+    return base
 
 
 def mirror_name(name: str) -> str | None:
@@ -203,7 +219,7 @@ def _mirror_all(names: list[str]) -> list[str]:
 def _parse_limb(
     name: str, value: Any, is_mirrored: bool, names: list[str], rest: list[Array]
 ) -> Limb:
-    limb = _entry(value, ("joints", "widths"), ("span", "depths", "shifts"))
+    limb = _entry(value, ("joints", "widths"), ("span", "depths", "shifts", "probability"))
     side = _other_side if is_mirrored else str
     ends = [_index(names, side(end)) for end in _names(limb["joints"], "joints")]
     span = _numbers(limb.get("span", (0, 1)), "span", (2,))
@@ -214,7 +230,8 @@ def _parse_limb(
     if min(*widths, *depths) <= 0:
         raise ValueError("widths and depths must be above 0")
     shifts = _numbers(limb.get("shifts", 0), "shifts")
-    return Limb(name, (ends[0], ends[1]), span, widths, depths, shifts)
+    probability = float(_numbers(limb.get("probability", 1), "probability", (1,))[0])
+    return Limb(name, (ends[0], ends[1]), span, widths, depths, shifts, probability)
 
 
 def _parse_layer(name: str, value: Any, limbs: list[Limb]) -> Layer:

@@ -63,6 +63,8 @@ def random_figure(skeleton: Skeleton, scale: float, rng: Rng) -> Figure:
     widest = max(limb.widths.max() for limb in skeleton.limbs)
     surfaces = []
     for index, (limb, girth) in enumerate(zip(skeleton.limbs, girths)):
+        if limb.probability < 1 and rng.random() >= limb.probability:
+            continue
         kind = int(limb.widths.max() < 0.7 * widest)
         worn = [
             (g.patches[index], g.swatches[kind], g.thickness)

@@ -17,6 +17,7 @@ from scipy.ndimage import find_objects, label
 from torch import Tensor
 from torch.nn import functional as F
 
+from components.data.motion.limb_names import find_misnamed
 from components.data.motion.pair_tracking import (
     FORBIDDEN,
     PASSING_COST,
@@ -149,18 +150,18 @@ class _LimbFollower:
         return bool(passes - 1 >= MIN_PASSING_SHARE * meetings)
 
     def name_by_looks(self, limbs: Limbs, runs: Sequence[range]) -> None:
-        """Exchange two limbs in those runs without a label in which each looks like the other."""
+        """Exchange two limbs wherever each looks like the other does nearer to the labels."""
         firsts, seconds = (list(side) for side in zip(*limbs))
         sides = (self.xy[:, side] for side in (firsts, seconds))
         first, second = (warp(self._tracker.looks, xy[:, None].nan_to_num()) for xy in sides)
         is_seen = (self.xy[:, firsts] + self.xy[:, seconds]).isfinite().all(dim=-1)
         differences = ((first - second)[:, :, 0] * is_seen[:, None]).flatten(1)
+        axis = torch.from_numpy(self._swings[firsts[0]][0]).float()
+        leads = ((self.xy[:, firsts[0]] - self.xy[:, seconds[0]]) @ axis).nan_to_num()
         is_labelled = self._labels[:, firsts + seconds].isfinite().flatten(1).any(dim=1)
-        usual = sum(differences[run].sum(dim=0) for run in runs if is_labelled[run].any())
-        for run in runs:
-            if not is_labelled[run].any() and (differences[run] @ usual).sum() < 0:
-                part = self.xy[run.start : run.stop]
-                part[:, firsts + seconds] = part[:, seconds + firsts]
+        is_exchanged = find_misnamed(differences, leads, is_labelled, runs)[:, None, None]
+        own, other = firsts + seconds, seconds + firsts
+        self.xy[:, own] = torch.where(is_exchanged, self.xy[:, other], self.xy[:, own])
 
     def _weigh_places(self, places: Tensor, pair: list[int], done: Limbs, limbs: Limbs) -> Tensor:
         """Return what it costs (T, 2, M) each point of a pair to take places (T, M, 2)."""

@@ -1,0 +1,316 @@
+"""A person as joints, cut-out body parts and a background, which can be drawn in any pose."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from components.base_pipeline import RenderingPipeline
+from components.decoders.cutouts import Parts, sharpen
+from components.ops.confidence import MIN_SCORE
+from components.ops.grid import at_least_float32, plane
+from components.ops.image import windows
+from components.ops.image.foreground_mask import dilate
+from components.ops.image.rescale import shrink
+from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
+from components.ops.warp import warp
+from components.rendering.bodies.anatomy import HANDS, HEAD, HEAD_TOP, NECK, WRISTS
+from components.rendering.bodies.colours import refine_by_colour
+from components.rendering.bodies.finding import PersonFinder
+from components.rendering.bodies.geometry import (
+    MIN_SHOWN_SCORE,
+    get_half_size,
+    has_hips,
+    measure_size,
+    place_pose,
+    transform,
+    turn_forearms,
+)
+from components.rendering.bodies.limits import find_limits
+from registry.contract import (
+    Batch,
+    Landmarks,
+    Outputs,
+    Pose,
+    as_encoding,
+    map_tensors,
+    need,
+)
+from registry.findings import Finding, warn
+from registry.protocols import (
+    AppearanceEncoder,
+    Bottleneck,
+    Compositor,
+    Driver,
+    Encoder,
+    InstanceDetector,
+    MotionDecoder,
+    MotionNetwork,
+)
+from registry.roles import PIPELINES
+from registry.thresholds import PredictThresholds
+
+MASKS = ("parts", "shapes")  # in the extra of a pose; they are its picture's, and do not pass on
+LEARNED = (*MASKS, "depths", "inside", "facing")
+MIN_AREA = 1e-3  # of a part, in cells of its map
+MAX_HOLE_SIZE = 256  # pixels along the shorter side of the map of the hole in the background
+MIN_CHANGE, CHANGE_MARGIN = 0.02, 6  # of a colour, and the pixels of that map around it
+NOBODY = (
+    "no person is found in {where}. Give a picture in which the head, the shoulders and the arms "
+    "of one are clear; a box around the person helps."
+)
+LOST = "no person is found in some frames of the clip, and the result stands still there."
+
+
+@PIPELINES.register_module("pipelines/articulated")
+class Articulated(RenderingPipeline):
+    """Find the joints -> cut the source into body parts -> move each -> put them on its background.
+
+    ``predict`` takes square crops around a person, as ``pipelines/ensemble`` does, and
+    ``zoo.predict`` cuts these with the detector. The methods that draw take whole pictures of any
+    size, and find the clearest person in each. Whatever does not move keeps the source's pixels.
+
+    The landmarks are the 14 joints of Leeds Sports Pose and the middle of the head. One that lies
+    outside the picture has the lowest score. Their ``extra`` has the person's ``mask``
+    (B, 1, H/2, W/2), and what ``encoders/body_parts`` gives. It also has ``hands`` (B, 2, 2), from
+    each wrist to the middle of its hand, in metres along and across the forearm, and ``areas``
+    (B, P), the square metres that each part shows. Of a driving picture, only the joints,
+    ``hands`` and ``depths`` reach the result.
+
+    Args:
+        encoder: maps a crop to logits of the 14 joints, and to features. It is not trained.
+        bottleneck: maps these logits to joints with their heatmaps.
+        part_encoder: such as ``encoders/body_parts``.
+        motion: such as ``motions/body_parts``.
+        decoder: such as ``decoders/cutouts``, whose ``encode`` takes the parts.
+        compositor: takes a foreground with an opacity, and the person's mask as the drawn maps.
+        instance_detector: finds people in whole pictures. It is not trained.
+        image_size: side of the crops.
+        calibration, min_mean_score, predict_thresholds, edges: as in ``pipelines/ensemble``.
+
+    Shapes:
+        Batch with driving (B, 3, H, W), a crop -> Outputs with landmarks, and in ``extra`` what
+        ``losses/body_parts`` reads. If the source is another crop, also with render and layers.
+    Raises:
+        ValueError: a picture that is to be drawn, or to give a pose, shows no person.
+    Source: none. It separates what the factorized paper does, in the way of Balakrishnan et al.,
+        Synthesizing Images of Humans in Unseen Poses (2018)
+    """
+
+    connect_parts = None
+    frozen_parts = ("encoder", "instance_detector")
+    critic_parts = ()
+    main_group = "parts"
+    layer_names = ("mask", "foreground", "background")
+    decode_over_time = True
+    working_size: int
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        part_encoder: AppearanceEncoder,
+        motion: MotionNetwork,
+        decoder: MotionDecoder,
+        compositor: Compositor,
+        instance_detector: InstanceDetector | None = None,
+        image_size: int = 256,
+        calibration: tuple[float, float, float] = UNCALIBRATED,
+        min_mean_score: float = 0.0,
+        predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
+        edges: Sequence[tuple[int, int]] = (),
+    ) -> None:
+        super().__init__()
+        if compositor.in_channels != 4:
+            raise ValueError("the compositor must take an opacity, as compositors/inpaint does.")
+        self.encoder, self.bottleneck, self.part_encoder = encoder, bottleneck, part_encoder
+        self.motion, self.decoder, self.compositor = motion, decoder, compositor
+        self.instance_detector, self.working_size = instance_detector, image_size
+        self.calibration, self.min_mean_score = calibration, min_mean_score
+        self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
+        self.edges = [(a, b) for a, b in edges]
+
+    @property
+    def calibrated(self) -> bool:
+        """Whether the scores were calibrated on held-out labels."""
+        return tuple(self.calibration) != UNCALIBRATED
+
+    def limbs(self) -> list[tuple[int, int]]:
+        """Return the pairs of joints that are joined."""
+        return list(self.edges)
+
+    def forward(self, batch: Batch) -> Outputs:
+        """Find the pose of the driving crop, and draw the source in it."""
+        driving = need(batch, "driving")
+        pose = self.find_landmarks(driving)
+        learned = {name: pose.extra[name] for name in LEARNED}
+        if batch.source is None or batch.source is driving:
+            return Outputs(landmarks=pose, extra=learned)
+        source_pose = self.find_landmarks(batch.source)
+        whole = windows.whole(driving).expand(len(driving), 2, 3)
+        source_pose = replace(source_pose, extra={**source_pose.extra, "window": whole})
+        drawn = self._make_renderer(batch.source, source_pose)(pose)
+        return replace(drawn, source_landmarks=source_pose, extra=learned)
+
+    def find_landmarks(self, images: Tensor) -> Landmarks:
+        """Return the poses of crops (B, 3, S, S) in [0, 1]."""
+        encoding = as_encoding(self.encoder(images))
+        joints = self.bottleneck(at_least_float32(need(encoding, "maps")).contiguous())
+        with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
+            mass = mass_around(need(joints, "prob"), joints.xy)
+            score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
+        pose = Pose(encoding=encoding, landmarks=replace(joints, score=score), drawn=joints.prob)
+        parts = self.part_encoder(images, pose)
+        with torch.autocast(images.device.type, enabled=False):
+            return _add_parts(pose.landmarks, {"parts": need(parts, "maps"), **parts.extra})
+
+    @torch.no_grad()
+    def find_subject(self, pictures: Tensor, where: str = "the picture") -> Landmarks:
+        """Return the pose of the clearest person in each whole picture (B, 3, H, W).
+
+        Raises:
+            ValueError: one of them shows nobody; the message calls it ``where``.
+        """
+        poses = [self._make_finder().find(picture) for picture in pictures.split(1)]
+        if None in poses:
+            raise ValueError(NOBODY.format(where=where))
+        return _join(poses)
+
+    def retarget(self, pose: Landmarks, source_pose: Landmarks) -> Landmarks:
+        """Return one pose of `find_subject` at the place and in the size of another picture's."""
+        return place_pose(pose, source_pose, pose)
+
+    @torch.no_grad()
+    def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
+        """Draw each person in the pose of another picture, in their own place and size.
+
+        Shapes:
+            (B, 3, H, W), (B, 3, h, w) -> (B, 3, H, W)
+        """
+        pairs = zip(source, driving)
+        return torch.cat([self.transfer(one, other[None], other) for one, other in pairs])
+
+    @torch.no_grad()
+    def driver(self, source: Tensor, initial: Tensor | None, adapt_scale: bool) -> Driver:
+        """Return a function from a clip's frames to the poses of the source; see ``Renders``.
+
+        The poses are always copied. With ``initial``, the person of that frame gets the place and
+        the size of the source's, whatever ``adapt_scale`` says.
+        """
+        finder, source_pose = self._make_finder(), self.find_subject(source)
+        anchor = None if initial is None else self.find_subject(initial, "the clip's first frame")
+        last, placed, is_told = anchor, place_pose(source_pose, source_pose, None), False
+
+        def follow(frame: Tensor) -> Landmarks:
+            nonlocal last, placed, is_told
+            if (last := finder.follow(frame, last)) is not None:
+                placed = place_pose(last, source_pose, anchor)
+            elif not is_told:
+                warn(Finding("lost_person", LOST), stacklevel=2)
+                is_told = True
+            return placed
+
+        return torch.no_grad()(lambda frames: _join(list(map(follow, frames.split(1)))))
+
+    @torch.no_grad()
+    def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:
+        """Return a function that draws whole pictures in poses, and warns once of each limit.
+
+        Shapes:
+            (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
+        """
+        source_pose, told = self.find_subject(source), set()
+        render = self._make_renderer(source, source_pose)
+
+        @torch.no_grad()
+        def draw(pose: Landmarks) -> Outputs:
+            for finding in find_limits(source_pose, pose):
+                if finding.code not in told:
+                    told.add(finding.code)
+                    warn(finding, stacklevel=2)
+            return render(pose)
+
+        return draw
+
+    def _make_finder(self) -> PersonFinder:
+        return PersonFinder(self.find_landmarks, self.instance_detector, self.working_size)
+
+    def _make_renderer(self, source: Tensor, pose: Landmarks) -> Callable[[Landmarks], Outputs]:
+        source = at_least_float32(source)
+        logits, crops = pose.extra["parts"], pose.extra["window"]
+        size = logits.shape[-1]
+        seen = [windows.cut(picture[None], crop, size) for picture, crop in zip(source, crops)]
+        shown = refine_by_colour(logits, torch.cat(seen)).softmax(dim=1)[:, 1:]
+        shapes = F.interpolate(pose.extra["shapes"], shown.shape[-2:], mode="bilinear").sigmoid()
+        decoder: Any = self.decoder
+        cutouts = decoder.encode(source, Parts(shown, shapes, crops))
+        hole = _to_picture(shown.detach().sum(dim=1, keepdim=True), crops, source)
+
+        def compose(new_pose: Landmarks) -> Outputs:
+            with torch.autocast(source.device.type, enabled=False):
+                motion = self.motion(source, new_pose, pose)
+                foreground = self.decoder.decode(cutouts, motion)
+                image, layers = self.compositor(foreground, foreground[:, 3:], source, hole)
+            return Outputs(landmarks=new_pose, motion=motion, render=image, layers=layers)
+
+        unmoved = need(compose(pose), "render").detach()
+
+        def render(new_pose: Landmarks) -> Outputs:
+            outputs = compose(new_pose)
+            image = need(outputs, "render")
+            changed = _find_changes(image.detach(), unmoved, hole.shape[-2:])
+            return replace(outputs, render=torch.lerp(source.expand_as(image), image, changed))
+
+        return render
+
+
+def _add_parts(joints: Landmarks, parts: Mapping[str, Tensor]) -> Landmarks:
+    """Return the joints with the head, and with what the parts say of them."""
+    shapes = parts["shapes"].detach().sigmoid().square()
+    prob = (shapes + MIN_AREA / shapes[0, 0].numel()).flatten(2)
+    prob = prob / prob.sum(dim=2, keepdim=True)
+    centers = prob @ plane(*shapes.shape[-2:], like=shapes).flatten(0, 1)
+    xy = torch.cat((joints.xy, centers[:, [HEAD]]), dim=1)
+    confidence = need(joints, "score").clamp_min(2 * MIN_SHOWN_SCORE)
+    score, confidence = (
+        torch.cat((each, each[:, [NECK, HEAD_TOP]].amax(dim=1, keepdim=True)), dim=1)
+        for each in (torch.where(parts["inside"] > 0, confidence, MIN_SCORE), confidence)
+    )
+    heatmaps = torch.cat((need(joints, "prob"), prob[:, [HEAD]].view_as(shapes[:, :1])), dim=1)
+    pose = Landmarks(xy=xy, score=score, prob=heatmaps)
+
+    size = measure_size(xy.detach(), has_hips(pose))[:, None]
+    hands = transform(turn_forearms(xy.detach()).mT, centers[:, HANDS] - xy[:, WRISTS].detach())
+    shown = parts["parts"].softmax(dim=1)
+    areas = 4 * shown[:, 1:].detach().mean(dim=(2, 3)) / size.square()  # the crop is 2 wide
+    extra = {"mask": 1 - shown[:, :1], "hands": hands / size[..., None], "areas": areas}
+    return replace(pose, extra={**parts, **extra, "confidence": confidence})
+
+
+def _to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
+    """Return maps (B, C, h, w) of crops (B, 2, 3) as those of their pictures, at a bounded size."""
+    factor = min(MAX_HOLE_SIZE / min(pictures.shape[-2:]), 1)
+    height, width = (max(round(factor * side), 1) for side in pictures.shape[-2:])
+    cells = plane(height, width, like=maps)
+    return warp(maps, torch.stack([windows.apply(windows.invert(crop), cells) for crop in crops]))
+
+
+def _find_changes(images: Tensor, unmoved: Tensor, size: Sequence[int]) -> Tensor:
+    """Return a mask (B, 1, H, W) around all that differs between two renders, found at a size."""
+    differences = shrink((images - unmoved).abs().amax(dim=1, keepdim=True), size)
+    changed = dilate((differences / MIN_CHANGE - 1).clamp(0, 1), CHANGE_MARGIN)
+    changed = F.avg_pool2d(changed, 5, stride=1, padding=2, count_include_pad=False)
+    return F.interpolate(changed, images.shape[-2:], mode="bilinear")
+
+
+def _join(poses: Sequence[Any]) -> Landmarks:
+    """Return single poses as a batch."""
+    extra = {name: torch.cat([pose.extra[name] for pose in poses]) for name in poses[0].extra}
+    xy, score = (torch.cat([getattr(pose, name) for pose in poses]) for name in ("xy", "score"))
+    return Landmarks(xy=xy, score=score, extra=extra)

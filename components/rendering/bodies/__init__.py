@@ -1,0 +1,1 @@
+"""Cut a person into body parts, and draw these in another pose."""
