@@ -31,4 +31,4 @@ train = dict(
     lr=0.0015,
     lr_factors=((0, 0.02), (50, 1.0), (800, 1.0), (2500, 0.01)),
 )
-evaluate = None
+evaluate = dict(_delete_=True)
