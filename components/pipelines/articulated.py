@@ -11,7 +11,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.base_pipeline import RenderingPipeline
-from components.decoders.cutouts import Parts, sharpen
+from components.decoders.cutouts import Parts
 from components.ops.confidence import MIN_SCORE
 from components.ops.grid import at_least_float32, plane
 from components.ops.image import windows
@@ -24,7 +24,6 @@ from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.finding import PersonFinder
 from components.rendering.bodies.geometry import (
     MIN_SHOWN_SCORE,
-    get_half_size,
     has_hips,
     measure_size,
     place_pose,
@@ -38,8 +37,8 @@ from registry.contract import (
     Outputs,
     Pose,
     as_encoding,
-    map_tensors,
     need,
+    nested,
 )
 from registry.findings import Finding, warn
 from registry.protocols import (
@@ -96,6 +95,7 @@ class Articulated(RenderingPipeline):
     Shapes:
         Batch with driving (B, 3, H, W), a crop -> Outputs with landmarks, and in ``extra`` what
         ``losses/body_parts`` reads. If the source is another crop, also with render and layers.
+
     Raises:
         ValueError: a picture that is to be drawn, or to give a pose, shows no person.
     Source: none. It separates what the factorized paper does, in the way of Balakrishnan et al.,
@@ -135,6 +135,9 @@ class Articulated(RenderingPipeline):
         self.calibration, self.min_mean_score = calibration, min_mean_score
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.edges = [(a, b) for a, b in edges]
+        found = {"landmarks", "landmarks.score", "landmarks.prob"}
+        self.infers = frozenset({*found, "render", *nested("layers", compositor)})
+        self.fills = self.infers | {f"extra.{name}" for name in LEARNED}
 
     @property
     def calibrated(self) -> bool:
@@ -152,11 +155,21 @@ class Articulated(RenderingPipeline):
         learned = {name: pose.extra[name] for name in LEARNED}
         if batch.source is None or batch.source is driving:
             return Outputs(landmarks=pose, extra=learned)
-        source_pose = self.find_landmarks(batch.source)
-        whole = windows.whole(driving).expand(len(driving), 2, 3)
-        source_pose = replace(source_pose, extra={**source_pose.extra, "window": whole})
-        drawn = self._make_renderer(batch.source, source_pose)(pose)
-        return replace(drawn, source_landmarks=source_pose, extra=learned)
+        return replace(self._draw_crops(batch.source, pose), extra=learned)
+
+    @torch.no_grad()
+    def infer(self, batch: Batch) -> Outputs:
+        """Return the pose of the driving crop, and the source crop in it if there is one."""
+        pose = self.find_landmarks(need(batch, "driving"))
+        if batch.source is None:
+            return Outputs(landmarks=pose)
+        return self._draw_crops(batch.source, pose)
+
+    def _draw_crops(self, source: Tensor, pose: Landmarks) -> Outputs:
+        own = self.find_landmarks(source)
+        whole = windows.square(0, 0, 1, own.xy).expand(len(source), 2, 3)
+        render = self._make_renderer(source, replace(own, extra={**own.extra, "window": whole}))
+        return replace(render(pose), source_landmarks=own)
 
     def find_landmarks(self, images: Tensor) -> Landmarks:
         """Return the poses of crops (B, 3, S, S) in [0, 1]."""
