@@ -72,7 +72,7 @@ class Articulated(RenderingPipeline):
 
     ``predict`` takes square crops around a person, as ``pipelines/ensemble`` does, and
     ``zoo.predict`` cuts these with the detector. The methods that draw take whole pictures of any
-    size, and find the clearest person in each. Whatever does not move keeps the source's pixels.
+    size, and find the clearest person in each, or warn. What does not move keeps its pixels.
 
     The landmarks are the 14 joints of Leeds Sports Pose and the middle of the head. One that lies
     outside the picture has the lowest score. Their ``extra`` has the person's ``mask``
@@ -96,8 +96,6 @@ class Articulated(RenderingPipeline):
         Batch with driving (B, 3, H, W), a crop -> Outputs with landmarks, and in ``extra`` what
         ``losses/body_parts`` reads. If the source is another crop, also with render and layers.
 
-    Raises:
-        ValueError: a picture that is to be drawn, or to give a pose, shows no person.
     Source: none. It separates what the factorized paper does, in the way of Balakrishnan et al.,
         Synthesizing Images of Humans in Unseen Poses (2018)
     """
@@ -191,8 +189,17 @@ class Articulated(RenderingPipeline):
             ValueError: one of them shows nobody; the message calls it ``where``.
         """
         poses = [self._make_finder().find(picture) for picture in pictures.split(1)]
-        if None in poses:
+        if any(pose is None for pose in poses):
             raise ValueError(NOBODY.format(where=where))
+        return _join(poses)
+
+    def _find_or_warn(self, pictures: Tensor, where: str = "the picture") -> Landmarks:
+        """Do what `find_subject` does, but take a picture without a person for a crop of one."""
+        finder, poses = self._make_finder(), []
+        for picture in pictures.split(1):
+            if (pose := finder.find(picture)) is None:
+                warn(Finding("no_person", NOBODY, where=where), stacklevel=3)
+            poses.append(finder.look_at_whole(picture) if pose is None else pose)
         return _join(poses)
 
     def retarget(self, pose: Landmarks, source_pose: Landmarks) -> Landmarks:
@@ -216,8 +223,8 @@ class Articulated(RenderingPipeline):
         The poses are always copied. With ``initial``, the person of that frame gets the place and
         the size of the source's, whatever ``adapt_scale`` says.
         """
-        finder, source_pose = self._make_finder(), self.find_subject(source)
-        anchor = None if initial is None else self.find_subject(initial, "the clip's first frame")
+        finder, source_pose = self._make_finder(), self._find_or_warn(source)
+        anchor = None if initial is None else self._find_or_warn(initial, "the reference frame")
         last, placed, is_told = anchor, place_pose(source_pose, source_pose, None), False
 
         def follow(frame: Tensor) -> Landmarks:
@@ -238,7 +245,7 @@ class Articulated(RenderingPipeline):
         Shapes:
             (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
         """
-        source_pose, told = self.find_subject(source), set()
+        source_pose, told = self._find_or_warn(source), set()
         render = self._make_renderer(source, source_pose)
 
         @torch.no_grad()

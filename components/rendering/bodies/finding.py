@@ -70,6 +70,15 @@ class PersonFinder:
                 return pose
         return self.find(picture)
 
+    def look_at_whole(self, picture: Tensor) -> Landmarks:
+        """Return whatever pose the picture gives as one crop."""
+        return self._look_at(picture, windows.whole(picture).to(get_half_size(picture)))
+
+    def _look_at(self, picture: Tensor, window: Tensor) -> Landmarks:
+        found = self._look(windows.cut(picture, window, self._size))
+        extra = {**found.extra, "window": window[None], "half_size": get_half_size(picture)[None]}
+        return replace(found, xy=windows.apply(window, found.xy.to(window)), extra=extra)
+
     def _propose(self, picture: Tensor) -> Iterator[Tensor]:
         half = get_half_size(picture)
         if self._detector is None:
@@ -85,11 +94,8 @@ class PersonFinder:
 
     def _look_closely(self, picture: Tensor, window: Tensor) -> Landmarks:
         """Look at a window, and again around the joints until these fill it as they should."""
-        half = get_half_size(picture)
         for _ in range(MAX_LOOKS):
-            found = self._look(windows.cut(picture, window, self._size))
-            extra = {**found.extra, "window": window[None], "half_size": half[None]}
-            pose = replace(found, xy=windows.apply(window, found.xy.to(window)), extra=extra)
+            pose = self._look_at(picture, window)
             fitting = _fit_window(pose)
             misfit = ((fitting - window).abs().sum(dim=1) / window.diagonal()).max() / 2
             if misfit <= MAX_MISFIT or rate(pose) < MIN_RATING / 2:
