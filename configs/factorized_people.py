@@ -10,6 +10,7 @@ python tools/zoo/make_entry.py factorized-people RECORDINGS
 """
 
 image_size = 256
+num_landmarks = 15  # the middle of the head follows from the body parts
 num_figures = 500  # in each of the 14 shares of the data
 poses = "data/mocap/poses.npz"
 keypoint_names = (

@@ -6,6 +6,7 @@ Expects data/mocap/poses.npz, as factorized_people.py does.
 
 _base_ = "factorized_people.py"
 
+num_landmarks = 14
 keypoint_names = ()  # those of the data, without the middle of the head
 
 model = dict(
