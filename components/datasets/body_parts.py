@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import deepcopy
 from typing import Any
 
 import cv2
@@ -21,7 +22,7 @@ from registry.type_aliases import Array
 
 UNKNOWN_PART = 255  # of a pixel beyond the picture
 SHAPE_STRIDE = 4
-# How often the picture ends inside the crop at its left, top, right and bottom, and how far at most.
+# How often, and how far at most, the picture ends inside a crop's left, top, right and bottom.
 CUT_SHARES, MAX_CUTS = (0.12, 0.15, 0.12, 0.5), (0.22, 0.14, 0.22, 0.3)
 GREY_SHARE, COARSE_SHARE, COARSE_SCALES = 0.1, 0.25, (0.3, 0.6)
 
@@ -71,13 +72,14 @@ class BodyParts(MapStyleDataset):
         """Return an image and its labels.
 
         Shapes: target, source (H, H, 3) uint8; keypoints (J, 2); visible (J,), 1 within the
-            image; inside (J,), 1 within the picture; mask (H, H); parts (H, H) uint8, 0 for the background and then the P parts from
-            1; shapes (P, H/4, H/4) uint8, 255 on the whole of each part; depths (P,) in metres
-            before the trunk, NaN beyond the image; facing (2,), see ``encoders/body_parts``.
+            image; inside (J,), 1 within the picture; mask (H, H); parts (H, H) uint8, 0 for the
+            background and then the P parts from 1; shapes (P, H/4, H/4) uint8, 255 on the whole of
+            each part; depths (P,) in metres before the trunk, NaN beyond the image; facing (2,),
+            see ``encoders/body_parts``.
         """
         if index not in self._items:
             self._items[index] = self._draw(index)
-        item = self._items[index]
+        item = deepcopy(self._items[index])
         is_person = (item["parts"] > 0) & (item["parts"] != UNKNOWN_PART)
         return item | {"source": item["target"], "mask": is_person.astype(np.uint8)}
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import cv2
+import numpy as np
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -26,6 +28,8 @@ PRODUCER = "motions/body_parts"
 MIN_OPACITY = 0.1  # of the cells that a cutout must hold
 EDGE_GAIN = 2.5  # steepens the masks, which are enlarged from few cells
 MIN_ALPHA = 1e-4
+MIN_PIECE_SHARE = 0.3  # of a part's largest piece
+SHADOW_WIDTH = 3  # cells
 LOWER_ARMS = [*FOREARMS, *HANDS]
 IS_ON_TRUNK = [part.parent == TRUNK and index != TRUNK for index, part in enumerate(PARTS)]
 
@@ -128,14 +132,16 @@ class Cutouts(nn.Module):
         shares = shown / subject.clamp_min(MIN_ALPHA)
         # A part is whole under any other one, and beyond the picture.
         alphas = torch.where(is_outside, shapes, subject * torch.maximum(shares, shapes))
+        alphas = alphas * _find_main_pieces(alphas.detach())
         shown, shares = shown.detach(), shares.detach()
         # A thin part has no inside, and takes its colours from whatever it shows.
         known = torch.maximum(sharpen(self._erode(shown)), MIN_OPACITY**2 * sharpen(shown))
         # The masks lack the rim of a hand, which must not stay behind on the trunk.
         own = torch.where(is_outside, 0, shares)
-        covers = dilate(shown[None, LOWER_ARMS].sum(dim=1, keepdim=True), self.margin)[0]
-        own[: FOREARMS[0]] *= 1 - sharpen(2 * covers)
-        known[: FOREARMS[0]] *= 1 - sharpen(2 * covers)
+        covers = sharpen(2 * shown[LOWER_ARMS].sum(dim=0, keepdim=True))[None]
+        own[: FOREARMS[0]] *= 1 - dilate(covers, self.margin)[0]
+        # Nor must its shadow colour what it has hidden.
+        known[: FOREARMS[0]] *= 1 - (1 - MIN_OPACITY) * dilate(covers, SHADOW_WIDTH)[0]
         behind = shown.new_tensor(IS_ON_TRUNK)[:, None, None] * shares[TRUNK] * (1 - shares)
         layers = torch.stack((alphas, known, own, behind), dim=1)
         return [_cut_part(picture, each, window) for each in layers]
@@ -153,6 +159,17 @@ class Cutouts(nn.Module):
 def sharpen(mask: Tensor) -> Tensor:
     """Return a mask that rises from 0 to 1 over a shorter distance."""
     return (EDGE_GAIN * (mask - 0.5) + 0.5).clamp(0, 1)
+
+
+def _find_main_pieces(alphas: Tensor) -> Tensor:
+    """Return masks (P, h, w) without the specks that would fly along beside each part."""
+    masks = []
+    for alpha in alphas.float().cpu().numpy():
+        _, pieces, statistics, _ = cv2.connectedComponentsWithStats((alpha > 0.5).astype(np.uint8))
+        areas = statistics[:, cv2.CC_STAT_AREA]
+        areas[0] = 0  # the background
+        masks.append((areas > MIN_PIECE_SHARE * areas.max())[pieces])
+    return dilate(torch.from_numpy(np.stack(masks)).to(alphas)[None], 1)[0]
 
 
 def _cut_part(picture: Tensor, maps: Tensor, window: Tensor) -> Cutout | None:

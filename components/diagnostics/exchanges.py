@@ -25,6 +25,7 @@ MAX_STEP = 2  # between two of them
 MIN_FRAMES = 16
 MIN_EXCHANGES = 2
 MIN_EXCHANGED_SHARE = 0.4  # of a pair's meetings
+MIN_SWING_RATIO = 0.4  # of two partners; a hand that comes to a hip and goes back has none
 POINT_REWARD = 5.0  # so that the comparison rarely takes a point for hidden
 MIN_DURATION = 3  # frames, for which the points must stay exchanged
 
@@ -59,9 +60,10 @@ def find_exchanges(xy: Array, masks: Sequence[Array | None], trusted: int = 0) -
     exchanges = []
     # A hind foot also comes near the forefoot, but gets farther from it than from its partner.
     for pair in sorted(pairs, key=lambda pair: float(greatest[pair[0], pair[1]])):
-        if not taken.isdisjoint(pair):
-            continue
         own = xy[:, pair]
+        swings = np.linalg.norm(own.std(axis=0), axis=-1)
+        if not taken.isdisjoint(pair) or swings.min() < MIN_SWING_RATIO * swings.max():
+            continue
         axis, acceleration = measure_swing(own)
         peaks = Peaks(own, np.full(own.shape[:2], POINT_REWARD), np.zeros((len(own), 2, 3)))
         followed = track_pair(peaks, axis, acceleration)

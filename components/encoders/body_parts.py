@@ -85,8 +85,8 @@ class BodyParts(nn.Module):
         xy, score = pose.landmarks.xy.detach(), need(pose.landmarks, "score").detach()
         if xy.shape[1] != NUM_FOUND_JOINTS:
             raise ValueError(
-                f"encoders/body_parts takes the {NUM_FOUND_JOINTS} joints of Leeds Sports Pose, and "
-                f"not {xy.shape[1]} landmarks."
+                f"encoders/body_parts takes the {NUM_FOUND_JOINTS} joints of Leeds Sports Pose, "
+                f"and not {xy.shape[1]} landmarks."
             )
         features = need(pose.encoding, "features")
         if self.training:

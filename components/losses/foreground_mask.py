@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from torch import Tensor, nn
 from torch.nn import functional as F
 
@@ -19,6 +21,7 @@ class ForegroundMask(nn.Module):
 
     Args:
         weight: loss weight.
+        target: ``finder_mask`` takes the masks of a prepared set instead, where it has them.
 
     Shapes:
         outputs.layers.mask (B, 1, H, W), outputs.foreground (B, 1, h, w) -> scalar
@@ -27,11 +30,21 @@ class ForegroundMask(nn.Module):
 
     reads = ("layers.mask", "foreground")
 
-    def __init__(self, *, weight: float = 1.0) -> None:
+    target = "foreground"  # for pickles of earlier releases
+
+    def __init__(
+        self, *, weight: float = 1.0, target: Literal["foreground", "finder_mask"] = "foreground"
+    ) -> None:
         super().__init__()
-        self.weight = weight
+        self.weight, self.target = weight, target
+        if target == "finder_mask":
+            self.reads = ("layers.mask", "batch.finder_mask")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         mask = at_least_float32(need(need(outputs, "layers"), "mask")).clamp(1e-6, 1 - 1e-6)
+        if self.target == "finder_mask":
+            truth = need(batch, "finder_mask").to(mask)  # negative in an item that has none
+            errors = F.binary_cross_entropy(mask, truth.clamp(0, 1), reduction="none")
+            return self.weight * (errors * (truth >= 0)).mean()
         foreground = enlarge(need(outputs, "foreground").detach(), mask.shape[-2:])
         return self.weight * F.binary_cross_entropy(mask, foreground.clamp(0, 1).to(mask))

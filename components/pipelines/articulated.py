@@ -56,6 +56,7 @@ from registry.thresholds import PredictThresholds
 
 MASKS = ("parts", "shapes")  # in the extra of a pose; they are its picture's, and do not pass on
 LEARNED = (*MASKS, "depths", "inside", "facing")
+DRAWN = ("render", "motion", "source_landmarks")
 MIN_AREA = 1e-3  # of a part, in cells of its map
 MAX_HOLE_SIZE = 256  # pixels along the shorter side of the map of the hole in the background
 MIN_CHANGE, CHANGE_MARGIN = 0.02, 6  # of a colour, and the pixels of that map around it
@@ -72,7 +73,7 @@ class Articulated(RenderingPipeline):
 
     ``predict`` takes square crops around a person, as ``pipelines/ensemble`` does, and
     ``zoo.predict`` cuts these with the detector. The methods that draw take whole pictures of any
-    size, and find the clearest person in each, or warn. What does not move keeps its pixels.
+    size, and find the main person in each, or warn. What does not move keeps its pixels.
 
     The landmarks are the 14 joints of Leeds Sports Pose and the middle of the head. One that lies
     outside the picture has the lowest score. Their ``extra`` has the person's ``mask``
@@ -134,7 +135,7 @@ class Articulated(RenderingPipeline):
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.edges = [(a, b) for a, b in edges]
         found = {"landmarks", "landmarks.score", "landmarks.prob"}
-        self.infers = frozenset({*found, "render", *nested("layers", compositor)})
+        self.infers = frozenset({*found, *DRAWN, *nested("layers", compositor)})
         self.fills = self.infers | {f"extra.{name}" for name in LEARNED}
 
     @property
@@ -183,7 +184,7 @@ class Articulated(RenderingPipeline):
 
     @torch.no_grad()
     def find_subject(self, pictures: Tensor, where: str = "the picture") -> Landmarks:
-        """Return the pose of the clearest person in each whole picture (B, 3, H, W).
+        """Return the pose of the main person in each whole picture (B, 3, H, W).
 
         Raises:
             ValueError: one of them shows nobody; the message calls it ``where``.

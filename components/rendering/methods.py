@@ -16,9 +16,11 @@ NUM_ARGUMENTS = {
     "compose": 2,
     "driver": 3,
     "edit": 2,
+    "find_subject": 2,
     "iter_forecast": 3,
     "render": 2,
     "renderer": 1,
+    "retarget": 2,
 }
 
 
@@ -44,8 +46,12 @@ def compositor_layers(pipeline: Any) -> tuple[str, ...]:
     if compositor is None:
         return ()
     fills = tuple(getattr(compositor, "fills", ("mask",)))
-    any_size = getattr(pipeline, "working_size", None) is not None
-    return (*fills, "foreground", "background") if any_size else fills
+    return (*fills, "foreground", "background")
+
+
+def finds_subject(pipeline: Any) -> bool:
+    """Return whether a pipeline that draws looks for its subject in whole pictures by itself."""
+    return all(drawing_method(pipeline, name) for name in ("find_subject", "retarget"))
 
 
 def find_layer_names(pipeline: Any) -> tuple[str, ...]:

@@ -31,6 +31,12 @@ class Renders(Protocol):
             (1, 3, S, S) that has the source's pose, or None if the poses are to be copied. By
             default, the landmarks of ``predict`` move relative to those of ``initial``. A pipeline
             with both this method and a ``working_size`` gets the frames at their own size.
+
+    A pipeline whose ``predict`` takes crops, but which draws whole pictures, has two more methods.
+    ``find_subject(pictures, where)`` returns the poses of whole pictures, and raises a ValueError
+    that names ``where`` if one has no subject. ``retarget(pose, source_pose)`` returns the pose of
+    another picture as the source's subject would take it. Its landmarks have the subject's ``mask``
+    in their ``extra``. See ``pipelines/articulated``.
     """
 
     working_size: int | None = None

@@ -38,7 +38,7 @@ def test_they_are_there_and_small():
     assert set(NAMES) >= EXPECTED
     folders = [all_entries()[name].folder for name in NAMES]
     sizes = [file.stat().st_size for folder in folders for file in folder.rglob("*.*")]
-    assert sum(sizes) <= 56_000_000
+    assert sum(sizes) <= 68_000_000
     assert zoo.names(cached=True) == sorted(NAMES)
 
 

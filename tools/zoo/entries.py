@@ -262,6 +262,35 @@ ENTRIES = {
         train=partial(train_people_home, "factorized_jhmdb"),
     ),
     # For other labs' recordings.
+    "factorized-people": BundledEntry(
+        recording="mocap",
+        purpose="It finds a person in a photograph or a clip, whole or from the waist up, and "
+        "separates their pose, appearance, mask and background. `swap`, `edit` and `animate` then "
+        "draw that person in other poses, at the picture's size. Its points are the ankles, knees, "
+        "hips, wrists, elbows and shoulders, the neck, and the top and the middle of the head. "
+        "Those that lie outside the picture are left out.\n\n"
+        "**The design is ours, and it is supervised.** The factorized paper learns without labels "
+        "and paints its pictures. This model has learned joints and body parts from the exact "
+        "labels of generated figures, and it moves the picture's own pixels. It has never seen BBC "
+        "Pose, and is not the paper's model `factorized-bbc`.\n\n"
+        "**It is not for** showing anyone in a pose without their consent, for identifying or "
+        "watching individuals, or for medical measurements. How fair it is to people of different "
+        "skin tones was not measured.",
+        split="Its joints start from those of `named-person-v2`, whose detector it has unchanged; "
+        "only through that model has it seen the videos. Joints and body parts were then learned "
+        "from 7,000 generated crops. The table under Results scores how it draws other figures "
+        "from one frame in the pose of another.",
+        failures=(
+            "Turns: it cannot show a side of the person that the picture lacks, and warns. A face "
+            "keeps its expression, and a hand its shape.",
+            "What an arm or the person hides gets the colours around it, and no pattern. A face "
+            "behind a hand is lost, and a shadow stays in its place.",
+            "Skirts, robes, and things that a person holds, which tear or stay behind. Children, "
+            "and people in wheelchairs or without a limb: no generated figure is like them.",
+            "People who embrace or hide each other. It draws only the main person, and the "
+            "others count as background.",
+        ),
+    ),
     "named-person": BundledEntry(
         recording="mocap",
         purpose="It finds one or several people in photographs and videos, with their ankles, "

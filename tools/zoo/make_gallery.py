@@ -44,6 +44,7 @@ from components.data.rodents.scenes import Scene
 from components.datasets.figures import Figures
 from components.datasets.puppets import Puppets
 from components.datasets.rodents import Rodents
+from components.rendering.methods import finds_subject
 from registry.io.provenance import digest_files
 from zoo.catalog import overview
 from zoo.catalog.entry import BUILTIN_PROVIDER
@@ -224,7 +225,11 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
         return Picture(join(columns), caption)
     driving, source = inputs[0], inputs[1][:1].expand_as(inputs[0])
     images = [*map(Image.fromarray, clips[0])]
-    panels = {"landmarks": draw_poses(images, find_poses(model, clips[0]), ())}
+    panels = {
+        "landmarks": draw_poses(
+            images, find_poses(model, clips[0]), model.limbs() if any_size else ()
+        )
+    }
     if getattr(model, "compositor", None) is not None and not any_size:
         layers = model.compose(driving[:1].expand_as(driving), model.predict(driving).drawn).layers
         panels["mask"] = to_images(layers.mask.expand_as(driving), side)
@@ -339,6 +344,8 @@ def draw_picture(model: zoo.Model, source: Source) -> Picture:
         return show_portrait(model)
     if source.name == GESTURES:
         return show_layers(model, source.name)
+    if finds_subject(model) and source.name in GENERATORS:
+        return show_renders(model, source.name)
     if source.name == TREADMILL:
         frames, caption = show_renders(model, source.name)
         return Picture(frames, f"{caption} {DRAWN}")

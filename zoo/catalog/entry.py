@@ -45,6 +45,8 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     superseded_by: str = ""  # the entry to use instead
     part_of: str = ""  # for a stage, an entry that starts from it
     scores: tuple[dict[str, Any], ...] = ()  # on benchmarks; see zoo.catalog.scores
+    fault: str = ""  # what it advertises and fails at; loading it says so
+    finder: str = ""  # the subject finder for ``--crop``, if its package records none
 
     def __repr__(self) -> str:
         """Return name, task, dataset and weights; ``_asdict()`` has all fields."""

@@ -69,6 +69,7 @@ ROW_SCHEMA = {
     "recipe_results?": [{**PAPER_RESULT_SCHEMA, "interval": [NUMBER], "command": TEXT}],
     **dict.fromkeys(("method?", "kind?", "subject?", "superseded_by?", "part_of?"), TEXT),
     "scores?": [SCORE_SCHEMA],
+    **dict.fromkeys(("fault?", "finder?"), TEXT),
 }
 METHOD_SCHEMA = {"title": TEXT, **{f"{key}?": TEXT for key in Method._field_defaults}}
 ALIAS_SCHEMA = {"to": TEXT, "until": TEXT}

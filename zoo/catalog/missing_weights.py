@@ -10,7 +10,7 @@ DATASETS_OF_PEOPLE = (  # or the beginnings of their names
     *("bbc-pose", "deepfashion", "fashion", "human36m", "jhmdb", "kth", "lsp", "mocap"),
     *("mpi-inf-3dhp", "penn-action", "people", "puppets", "taichi"),
 )
-STAND_INS = {"bbc-pose": "factorized-upper-body"}  # by unavailable dataset, a model to use
+STAND_INS = {"bbc-pose": "factorized-people"}  # by unavailable dataset, a model to use
 
 
 def convert_command(entry: Entry) -> str:

@@ -5,8 +5,9 @@ by pixels of one image and write the result:
 
   keypoint-zoo edit factorized-puppets me.png --move 3:10,-4 --out moved.png
 
-Models of the configs named *_warp, *_subject or *_clip render at the image's
-size; only they take --box and --crop.
+--layer all shows the image, its landmarks, mask, foreground, background and
+render side by side. factorized-people and the configs named *_warp, *_subject
+or *_clip render at the image's size; only they take --box and --crop.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Sequence
+from typing import Any
 
 from zoo.cli.output import (
     BOX_OPTION,
@@ -37,7 +39,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         default=[],
         metavar="K:X,Y",
-        help="landmark K to the right by X and down by Y pixels",
+        help="landmark K, a number or a name, to the right by X and down by Y pixels",
     )
     parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
@@ -46,7 +48,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--crop", action="store_true", help="find the subject of each input")
     parser.add_argument("--subject", **SUBJECT_OPTION)
     layer_option = dict(LAYER_OPTION)
-    layer_option["choices"] += ("subject",)  # only a picture can be transparent
+    layer_option["choices"] += ("subject", "all")  # only a picture can be transparent
     parser.add_argument("--layer", **layer_option)
     parser.add_argument("--device", **DEVICE_OPTION)
 
@@ -66,7 +68,7 @@ def run(
 ) -> CommandResult:
     """Run the command."""
     number = r"-?\d+(?:\.\d+)?"
-    matches = [re.fullmatch(rf"(\d+):({number}),({number})", text) for text in move]
+    matches = [re.fullmatch(rf"([^:]+):({number}),({number})", text) for text in move]
     if None in matches:
         raise UsageError(f"--move {move[matches.index(None)]}: write 3:10,-4, for example.")
     if out is not None and len(inputs) > 1:
@@ -85,7 +87,9 @@ def run(
             editor = Editor(ref, inputs, box, crop=crop, subject=subject)
         run_server(create_server(PAGE, editor.handle_request, port), browser=not no_browser)
         return CommandResult({"frames": len(editor.frames)}, [])
-    moves = {int(m[1]): (float(m[2]), float(m[3])) for m in matches if m}
+    moves: dict[Any, Sequence[float]] = {
+        int(m[1]) if m[1].isdecimal() else m[1]: (float(m[2]), float(m[3])) for m in matches if m
+    }
     with use_device(device):
         landmarks = edit(
             ref, inputs[0], moves, out, box=box, crop=crop, subject=subject, layer=layer

@@ -66,6 +66,7 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     entry, config = details.entry, details.config
     licence = f" ({entry.data_licence})" if entry.data_licence else ""
     yield "superseded by", entry.superseded_by
+    yield "fault", entry.fault and f"It {entry.fault}"
     yield "run", overview.run_command(entry) if overview.is_tested_elsewhere(entry) else ""
     yield "method", entry.method
     yield "kind", f"{entry.kind} ({KINDS[entry.kind]})" if entry.kind else ""

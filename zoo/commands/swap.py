@@ -1,9 +1,9 @@
 """Render every image in the pose of every other one.
 
 The result is a grid: the poses above, the appearances on the left. For a whole
-video in another image's appearance: keypoint-zoo animate --absolute. Models of
-the configs named *_warp, *_subject or *_clip render each image at its size;
-only they take --box and --crop.
+video in another image's appearance: keypoint-zoo animate --absolute.
+factorized-people and the configs named *_warp, *_subject or *_clip render each
+image at its size; only they take --box and --crop.
 """
 
 from __future__ import annotations

@@ -13,7 +13,9 @@ import torch
 
 from components._compat.rendering import ReleasedRendering
 from components.data.media.grayscale import expand_gray
-from components.rendering.methods import find_layer_names
+from components.data.media.resize import fit_image
+from components.data.motion.windows import MIN_SIDE, window_around
+from components.rendering.methods import find_layer_names, finds_subject
 from registry.contract import need
 from registry.errors import ConfigError
 from registry.runtime.modules import eval_mode
@@ -27,6 +29,8 @@ from zoo.recordings.recording import Recording, recording_name
 from zoo.results.masks import ABSENT, WHITE, Masks, MaskSpool
 from zoo.results.source_frames import iter_images, list_predicted
 from zoo.results.tracks import Tracks
+
+SUBJECT_CROP_SCALE = 1.6  # in extents of a pose, so that a trunk below the lowest joint fits in
 
 View = tuple[tuple[int, int], Array, Box]  # frame and individual, the model's image, its window
 
@@ -99,7 +103,8 @@ def _has_stored_masks(recording: Recording) -> bool:
 
 def _draws_masks(model: Model, recording: Recording) -> bool:
     sees_whole_frames = recording.regions is None and model.instance_detector is None
-    return "mask" in find_layer_names(model) and (recording.is_prepared or sees_whole_frames)
+    has_views = recording.is_prepared or sees_whole_frames or finds_subject(model)
+    return "mask" in find_layer_names(model) and has_views
 
 
 def _iter_crops(crops: Array) -> Iterator[tuple[tuple[int, int], int, int]]:
@@ -116,8 +121,25 @@ def _iter_views(model: Model, recording: Recording, tracks: Tracks) -> Iterator[
         return
     assert model.preprocess is not None
     for t, image in iter_images(recording, tracks, list_predicted(tracks)):
+        if finds_subject(model):
+            yield from _iter_subject_views(model, t, image, tracks.xy[t])
+            continue
         height, width = image.shape[:2]
         yield (t, 0), model.preprocess.fitted(image)[0], model.preprocess.window((width, height))
+
+
+def _iter_subject_views(model: Model, t: int, image: Array, poses: Array) -> Iterator[View]:
+    """Yield a crop around each pose (K, 2) of a frame that has any points."""
+    assert model.preprocess is not None
+    for individual, xy in enumerate(poses):
+        if len(points := xy[np.isfinite(xy[:, 0])]):
+            side = max(SUBJECT_CROP_SCALE * np.ptp(points, axis=0).max(), MIN_SIDE)
+            window = window_around(
+                ((points.min(axis=0) + points.max(axis=0)) / 2).tolist(), (side, side)
+            )
+            size = model.preprocess.image_size
+            crop = fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
+            yield (t, individual), crop, window
 
 
 def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
@@ -145,7 +167,10 @@ def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: 
         images = torch.from_numpy(np.stack(pixels)).movedim(-1, 1) / WHITE
         images = images.to(next(model.parameters()))
         landmarks = need(rendering.predict(images), "landmarks")
-        masks = need(rendering.renderer(images)(landmarks), "layers.mask")
+        if finds_subject(model):  # its renderer would search the crops again
+            masks = need(landmarks, "extra.mask")
+        else:
+            masks = need(rendering.renderer(images)(landmarks), "layers.mask")
         greys = (WHITE * masks[:, 0].float().clamp(0, 1)).round().byte().cpu().numpy()
         for place, grey, window in zip(places, greys, windows):
             keys[place] = spool.append(cv2.imencode(".png", grey)[1].tobytes(), window)

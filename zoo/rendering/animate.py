@@ -19,7 +19,7 @@ from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
-from components.rendering.methods import own_method
+from components.rendering.methods import finds_subject, own_method
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
 from registry.contract import Outputs
@@ -148,6 +148,10 @@ def animate(
     # A subclass with a driver of its own finds its faces itself.
     is_portrait = isinstance(model, Portrait) and is_relative and not own_method(model, "driver")
     is_face_model = expects_face_crops(model) and renders.working_size is None
+    if finds_subject(model):
+        if best_frame:
+            raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
+        crop = False  # unless a finder is asked for, it follows the subject itself
     if finder is not None or subject is not None:
         if is_portrait or is_face_model or face_model is not None:
             raise ConfigError(
@@ -189,7 +193,9 @@ def animate(
         own_size = renders.driver is not None and renders.working_size is not None
         inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)
     first_frame, first_seen = next(inputs.iter_pairs())
-    if crop or crops_faces:
+    if finds_subject(model):
+        model.find_subject(drawing.to_tensor([inputs.canvas.region]), f"'{source}'")
+    elif crop or crops_faces:
         warn_if_unusual(model, [inputs.canvas.region], str(source))
         warn_if_unusual(model, [first_seen], str(driving))
     else:

@@ -22,7 +22,7 @@ from components._compat.rendering import iter_released_forecast
 from components.data.media.resize import Crop, check_crop
 from components.data.media.transparency import Colour
 from components.data.motion.windows import window_around
-from components.rendering.methods import drawing_method
+from components.rendering.methods import drawing_method, finds_subject
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError
@@ -67,8 +67,8 @@ class Drawing:
         if not self._any_size:
             raise ConfigError(
                 f"{option} needs a model that renders at the picture's size, and {self._ref} does "
-                "not. Leave it out, or train a config such as fomm_video_warp or "
-                "factorized_clip."
+                "not. Leave it out, use factorized-people, or train a config such as "
+                "fomm_video_warp or factorized_clip."
             )
 
     def canvas(self, picture: Image) -> Canvas:
@@ -81,6 +81,8 @@ class Drawing:
 
     def check(self, pictures: Sequence[Image], name: str | Path, hint: str = "") -> None:
         """Warn if the pictures of an input do not suit the model; ``hint`` tells how to crop."""
+        if finds_subject(self._model):  # it takes any picture, and says if it has no subject
+            return
         size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
         warn_if_stretched(self._model, np.array([size]), str(name), hint)
         warn_if_transparent(self._model, Path(name), self.background, "drawing")
@@ -127,7 +129,7 @@ def check_layer(layer: str, names: Sequence[str]) -> None:
     needed = {"render": (), CUTOUT: ("foreground", "mask")}.get(layer, (layer,))
     if not set(needed) <= set(names):
         raise ValueError(
-            f"this model has no layer '{layer}'. Those of factorized_clip have {', '.join(LAYERS)}."
+            f"this model has no layer '{layer}'. A factorized one has {', '.join(LAYERS)}."
         )
 
 

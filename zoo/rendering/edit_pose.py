@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from itertools import chain, islice
@@ -19,18 +19,21 @@ from components.data.media.resize import fit_image, to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
 from components.data.subjects.find import MOTION_FINDER
 from components.rendering.animation import as_renders, find_poses
+from components.rendering.methods import finds_subject
 from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
-from registry.errors import ConfigError
+from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from registry.runtime.threads import take_turns
+from registry.type_aliases import Array
 from zoo.models.load import best_device, load
 from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, select_layer
 from zoo.rendering.display_aspect import Image, resize
 from zoo.rendering.driving import DrivingVideo
+from zoo.rendering.factorization import ALL_LAYERS, draw_factorization
 from zoo.rendering.subject_windows import SubjectWindows
 
 PAGE = Path(__file__).with_name("edit_pose.html")
@@ -80,6 +83,8 @@ class Editor:
                 f"{ref} does not reconstruct images. Give a model that has a decoder."
             )
         self._renders, self._drawing = renders, Drawing(self.model, ref, box)
+        self._finds_subject = finds_subject(self.model)
+        self._crops = subject is not None or (crop and not self._finds_subject)
         if self._crops:
             self._drawing.require_own_size("--crop")
         self._subject = subject
@@ -92,6 +97,7 @@ class Editor:
         self._canvas = lru_cache(maxsize=8)(self._open_canvas)
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
+        self._renderer = lru_cache(maxsize=1)(self._make_renderer)
 
     def _read(self, path: str | Path) -> Iterator[Image]:
         return iter_displayed(path, background=self._drawing.background)
@@ -120,6 +126,7 @@ class Editor:
             if not position:
                 self._drawing.check([image if self._crops else frame], path)
                 is_whole = not (self._crops or preprocess.crop) and len(frame) != frame.shape[1]
+                is_whole &= not self._finds_subject
                 if is_whole and crop_scale and self._renders.working_size:
                     message = "the model expects a crop, and '{path}' is none. Add --crop."
                     write_line(Finding("crop_expected", message, path=path))
@@ -127,7 +134,23 @@ class Editor:
 
     @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
-        return find_poses(self._renders, self._drawing.to_tensor([self._canvas(number).region]))
+        image = self._drawing.to_tensor([self._canvas(number).region])
+        if not self._finds_subject:
+            return find_poses(self._renders, image)
+        path, position = self._origins[number]
+        where = f"frame {position} of '{path}'" if position else f"'{path}'"
+        pose: Landmarks = self.model.find_subject(image, where)
+        return pose
+
+    def _make_renderer(self, number: int) -> Callable[[Landmarks], Outputs]:
+        return self._renders.renderer(self._drawing.to_tensor([self._canvas(number).region]))
+
+    def find_shown(self, number: int) -> Array:
+        """Return which landmarks (K,) of a frame count; a model leaves out those beyond it."""
+        pose, threshold = self.landmarks(number), self.model.predict_thresholds.min_keypoint_score
+        if pose.score is None:
+            return np.ones(pose.xy.shape[1], bool)
+        return np.asarray(~(pose.score[0] < threshold).cpu())
 
     def _open_canvas(self, number: int) -> Canvas:
         """Read a frame again if its own size is needed: all of them might not fit into memory."""
@@ -168,11 +191,21 @@ class Editor:
         """Return :meth:`reconstruct` as an undistorted picture, (H, W, 3) uint8 RGB.
 
         With a ``working_size``, it is the whole frame that gives the appearance. The layer
-        ``subject`` is RGBA.
+        ``subject`` is RGBA. The layer ``all`` is a row with titles: the frame, the landmarks, each
+        layer and the render.
+
+        Source: factorized fig 6
         """
         appearance = number if appearance is None else appearance
-        canvas, outputs = self._canvas(appearance), self._render(number, xy, appearance, layer)
-        return resize(canvas.compose(outputs, layer=layer), canvas.size)
+        canvas = self._canvas(appearance)
+        outputs = self._render(number, xy, appearance, "render" if layer == ALL_LAYERS else layer)
+        if layer != ALL_LAYERS:
+            return resize(canvas.compose(outputs, layer=layer), canvas.size)
+        pose = outputs.landmarks or self.landmarks(number)
+        points = np.where(self.find_shown(number)[:, None], pose.xy[0].float().cpu(), np.nan)
+        return draw_factorization(
+            canvas, outputs, points, self.model.keypoints["edges"], self.layers
+        )
 
     def original(self, number: int) -> Image:
         """Return a frame itself, at the size at which :meth:`draw` renders it."""
@@ -187,21 +220,30 @@ class Editor:
                 raise ValueError(f"a frame has {pose.xy.shape[1]} landmarks, each with x and y.")
             pose = replace(pose, xy=new_xy)
         check_layer(layer, self.layers)
-        source = self._drawing.to_tensor([self._canvas(appearance).region])
-        return self._renders.renderer(source)(pose)
+        if not self._finds_subject:  # its weights may have been changed since the last call
+            return self._make_renderer(appearance)(pose)
+        if number != appearance:
+            pose = self.model.retarget(pose, self.landmarks(appearance))
+        return self._renderer(appearance)(pose)
 
     def handle_request(self, path: str, body: Any) -> Any:
-        """Serve the page's ``/state``, ``/image/N``, ``/points/N`` and ``/redraw/N``.
+        """Serve the page's ``/state``, ``/image/N``, ``/points/N``, ``/names/N`` and ``/redraw/N``.
 
         See zoo/cli/web_server.py. The body of ``/redraw`` has ``points`` in [0, 1], ``appearance``
         and ``layer``.
         """
         if path == "/state":
             return {"frames": len(self.frames), "layers": self.layers}
-        match = re.fullmatch(r"/(image|points|redraw)/(\d+)", path)
+        match = re.fullmatch(r"/(image|points|names|redraw)/(\d+)", path)
         if not match or int(match[2]) >= len(self.frames):
             raise LookupError(path)
         route, number = match[1], int(match[2])
+        if route == "names":  # None for one that is left out
+            with take_turns(self.model):
+                shown = self.find_shown(number)
+            return [
+                name if own else None for name, own in zip(self.model.keypoints["names"], shown)
+            ]
         if route == "points":
             with take_turns(self.model):  # each request has a thread of its own
                 return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
@@ -220,7 +262,7 @@ class Editor:
 def edit(
     ref: str | Path,
     image: str | Path,
-    moves: Mapping[int, Sequence[float]],
+    moves: Mapping[int, Sequence[float]] | Mapping[str, Sequence[float]],
     out: str | Path,
     *,
     box: Sequence[int] | None = None,
@@ -232,14 +274,15 @@ def edit(
 
     Args:
         ref, image, box, crop, subject: see :class:`Editor`.
-        moves: landmark index -> (x, y) by which it moves, in pixels of the image.
+        moves: a landmark's index or name -> (x, y) by which it moves, in pixels of the image.
         out: the PNG file; it has the size of the image if the model has a ``working_size``, and
             else the model's resolution and the aspect ratio of what it sees of the image.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
-            Its ``subject`` is transparent outside the mask.
+            Its ``subject`` is transparent outside the mask. ``all`` shows the image, its landmarks,
+            the layers and the render side by side.
 
     Returns:
-        The new landmarks in pixels of the image, (K, 2).
+        The new landmarks in pixels of the image, (K, 2), also those that lie beyond it.
 
     Raises:
         ValueError: there is no such landmark or layer.
@@ -247,10 +290,18 @@ def edit(
     editor = Editor(ref, [image], box, crop=crop, subject=subject)
     affine = editor.affines[0]
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
+    names = list(editor.model.keypoints["names"])
     for landmark, offset in moves.items():
-        if not 0 <= landmark < len(pixels):
+        if isinstance(landmark, str) and landmark not in names:
+            raise ValueError(
+                f"--move: no landmark is called '{landmark}'.{did_you_mean(landmark, names)}"
+            )
+        index = names.index(landmark) if isinstance(landmark, str) else landmark
+        if not 0 <= index < len(pixels):
             raise ValueError(f"--move: landmarks are 0 to {len(pixels) - 1}, not {landmark}.")
-        pixels[landmark] += offset
+        if not editor.find_shown(0)[index]:
+            raise ValueError(f"--move: '{image}' does not show {names[index]}. Move another one.")
+        pixels[index] += offset
     with claim_file(Path(out), inputs=[image]):
         drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
         write_png(Path(out), drawn, synthetic=True)

@@ -10,15 +10,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
+from statistics import fmean
 
 import torch
 from torch import Tensor
 
 from components.data.motion.pair_tracking import MIN_SEPARATION
 
-NUM_TRUSTED_STEPS = 4  # nearest to the labels; they show each limb before and behind the other
+NUM_FIRST_STEPS = 3  # nearest to the labels; they show each limb before and behind the other
 RIDGE_PENALTY = 0.3  # relative to the mean squared length of the features
-MAX_AGREEMENT = -0.1  # of a step that is exchanged; 1 is just like the steps before it
+# The agreement of a step is 1 if it looks just as those before it predict.
+MAX_AGREEMENT = -0.1  # of a step that is exchanged
+NUM_PROOFS, MIN_USUAL_AGREEMENT = 2, 0.35  # of the steps before it, for the looks to be believed
 
 
 def find_misnamed(
@@ -42,13 +45,18 @@ def find_misnamed(
     products = products / products.diagonal().mean().clamp_min(torch.finfo(products.dtype).tiny)
     distances = (torch.arange(len(leads))[:, None] - is_labelled.nonzero()[:, 0]).abs().amin(dim=1)
     steps = [step for run in runs for step in _split_into_steps(leads, run)]
-    known, gaps = list[int](), leads.abs()
+    known, gaps, agreements = list[int](), leads.abs(), list[float]()
     for number, step in enumerate(sorted(steps, key=lambda each: int(distances[each].min()))):
-        if number >= NUM_TRUSTED_STEPS and not is_labelled[step].any():
+        if number >= NUM_FIRST_STEPS and gaps[step].any():
             gram = products[known][:, known] + RIDGE_PENALTY * torch.eye(len(known))
             expected = products[step][:, known] @ torch.linalg.solve(gram, (signs * gaps)[known])
-            if expected @ (signs * gaps)[step] < MAX_AGREEMENT * gaps[step].square().sum():
+            agreement = float(expected @ (signs * gaps)[step] / gaps[step].square().sum())
+            # Limbs that look just alike agree by chance, and keep their tracks.
+            is_proven = len(agreements) >= NUM_PROOFS and fmean(agreements) > MIN_USUAL_AGREEMENT
+            if is_proven and agreement < MAX_AGREEMENT and not is_labelled[step].any():
                 signs[step] *= -1
+            else:
+                agreements.append(agreement)
         known += step
     return signs < 0
 

@@ -29,7 +29,7 @@ MIN_CROP_SIDE = 16  # pixels
 MAX_MISFIT = 0.12  # in sides of a crop; a person who is so far off gets another look
 MAX_LOOKS = 3
 SEARCHED_SHARES = (1.0, 0.45, 0.2)  # of the picture's longer side: the crops that are looked for
-MIN_DETECTION_SCORE, NUM_CANDIDATES = 0.12, 2
+MIN_DETECTION_SCORE, MIN_RELATIVE_SCORE, NUM_CANDIDATES = 0.12, 0.4, 3
 # The rating of a pose is the mean score of its best joints, as many as an upper body has.
 NUM_RATED_JOINTS, MIN_RATING, CLEAR_RATING = 8, 0.6, 0.85
 LEG_JOINTS = ((HIPS, TRUNK), (KNEES, THIGHS[0]), (ANKLES, SHINS[0]))  # each with the part above
@@ -53,14 +53,14 @@ class PersonFinder:
         self._look, self._detector, self._size = look, detector, size
 
     def find(self, picture: Tensor) -> Landmarks | None:
-        """Return the pose of the clearest person; None if there is nobody."""
-        best = None
-        for window in self._propose(picture):
-            pose = self._look_closely(picture, window)
-            best = pose if best is None else max(best, pose, key=rate)
-            if rate(best) >= CLEAR_RATING:
+        """Return the pose of the most prominent person; None if there is nobody."""
+        poses = list[Landmarks]()
+        for crops in self._propose(picture):
+            poses += [self._look_closely(picture, window) for window in crops]
+            if any(rate(pose) >= CLEAR_RATING for pose in poses):
                 break
-        return best if best is not None and rate(best) >= MIN_RATING else None
+        people = [pose for pose in poses if rate(pose) >= MIN_RATING]
+        return max(people, key=_measure_prominence, default=None)
 
     def follow(self, picture: Tensor, last: Landmarks | None) -> Landmarks | None:
         """Return the pose near that of the frame before, or else what `find` does."""
@@ -79,18 +79,23 @@ class PersonFinder:
         extra = {**found.extra, "window": window[None], "half_size": get_half_size(picture)[None]}
         return replace(found, xy=windows.apply(window, found.xy.to(window)), extra=extra)
 
-    def _propose(self, picture: Tensor) -> Iterator[Tensor]:
+    def _propose(self, picture: Tensor) -> Iterator[list[Tensor]]:
+        """Yield the windows of the likeliest people, for one size after another."""
         half = get_half_size(picture)
         if self._detector is None:
-            yield windows.whole(picture).to(half)
+            yield [windows.whole(picture).to(half)]
             return
         frame = (255 * picture[0].float().movedim(0, -1)).round().byte().cpu().numpy()
         usual_side = self._detector.crop_sides[1] if self._detector.crop_sides else max(frame.shape)
         for share in SEARCHED_SHARES:
             zoom = share * max(frame.shape) / usual_side
             [found] = self._detector.find_instances([frame], MIN_DETECTION_SCORE, zoom)
-            for center, side in list(zip(found.centers, found.sides))[:NUM_CANDIDATES]:
-                yield _to_window(half.new_tensor(center) + 0.5 - half, half.new_tensor(side), half)
+            found = found[found.scores >= MIN_RELATIVE_SCORE * found.scores.max(initial=0)]
+            centers, sides = (
+                half.new_tensor(found.centers) + 0.5 - half,
+                half.new_tensor(found.sides),
+            )
+            yield [_to_window(*crop, half) for crop in zip(centers[:NUM_CANDIDATES], sides)]
 
     def _look_closely(self, picture: Tensor, window: Tensor) -> Landmarks:
         """Look at a window, and again around the joints until these fill it as they should."""
@@ -107,6 +112,13 @@ class PersonFinder:
 def rate(pose: Landmarks) -> float:
     """Return how clearly one pose is that of a person, from 0 to 1."""
     return float(need(pose, "score")[0].topk(NUM_RATED_JOINTS).values.mean())
+
+
+def _measure_prominence(pose: Landmarks) -> float:
+    """Return a number that is high for a person who is clear, large and in the middle."""
+    window = pose.extra["window"][0]
+    size = (need(pose, "extra.mask").mean() * window.diagonal().prod()).sqrt()
+    return rate(pose) ** 2 * float(size / (1 + window[:, 2].norm()))
 
 
 def _fit_window(pose: Landmarks) -> Tensor:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from torch import Tensor
 
-from components.rendering.bodies.anatomy import HANDS, PARTS, SHINS, TRUNK, get_partner
+from components.rendering.bodies.anatomy import HANDS, PARTS, SHINS, get_partner
 from components.rendering.bodies.geometry import is_shown, to_unit
 from registry.contract import Landmarks, need
 from registry.findings import Finding
@@ -20,8 +20,8 @@ TURNED = (
     "of the person, so the result keeps the picture's view. Give a picture that faces the same way."
 )
 MISSING = (
-    "the pose shows the {parts}, but the picture does not, so the result lacks that. Give a picture "
-    "that shows as much of the person as the pose does."
+    "the pose shows the {parts}, but the picture does not, so the result lacks that. Give a "
+    "picture that shows as much of the person as the pose does."
 )
 
 
@@ -45,6 +45,6 @@ def find_limits(source: Landmarks, pose: Landmarks) -> Iterator[Finding]:
 
 
 def _lacks(areas: Tensor, index: int) -> Tensor:
-    """Return which pictures (B,) show neither a part nor its partner; areas are in square metres."""
+    """Return which pictures (B,) show neither a part nor its partner, given their areas."""
     best = areas[:, [index, get_partner(index)]].amax(dim=1)
     return best < MIN_SHOWN_SHARE * PARTS[index].length * PARTS[index].width

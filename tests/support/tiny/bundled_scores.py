@@ -16,4 +16,4 @@ FROM_FIT = ("named-bees", "named-mouse", "named-people", "named-worm")
 FOR_OTHER_LABS = ("named-person", "named-person-v2", "named-rodent", "named-rodent-v2")
 PEOPLE_HOME = ("keypointgan-people-home", "factorized-people-home")
 EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, *FOR_OTHER_LABS, *PEOPLE_HOME}
-EXPECTED |= {"named-treadmill", "flow-portraits", "factorized-upper-body"}
+EXPECTED |= {"named-treadmill", "flow-portraits", "factorized-upper-body", "factorized-people"}

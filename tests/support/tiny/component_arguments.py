@@ -35,6 +35,15 @@ ENSEMBLE = dict(
     prior=dict(type="priors/exemplar_poses", num_landmarks=3),
     tta_flip_pairs=[[0, 1]],
 )
+ARTICULATED = dict(
+    encoder=dict(type="encoders/fusion", **FUSION | dict(num_landmarks=14)),
+    bottleneck=dict(type="bottlenecks/peak"),
+    part_encoder=dict(type="encoders/body_parts", features=128, width=6),
+    motion=dict(type="motions/body_parts"),
+    decoder=dict(type="decoders/cutouts"),
+    compositor=dict(type="compositors/inpaint"),
+    image_size=64,
+)
 HOURGLASS = dict(width=4, max_width=8, depth=2)
 # readers of datasets whose official layout tests/support/readers writes
 RELEASES = sorted(
@@ -95,6 +104,7 @@ EXAMPLES = {
     ),
     "datasets/deepfashion": dict(root="deepfashion", image_size=16),
     "datasets/figures": dict(image_size=32, clips=2, frames_per_clip=2),
+    "datasets/body_parts": dict(figures=[dict(type="datasets/figures", image_size=32, clips=4)]),
     "datasets/first_source": dict(
         frame_dataset=dict(type="datasets/standin", image_size=16, num_keypoints=4)
     ),
@@ -164,6 +174,7 @@ EXAMPLES = {
         width=4,
     ),
     "encoders/feature_head": HEAD,
+    "encoders/body_parts": dict(features=4, width=6),
     "encoders/fusion": FUSION,
     "encoders/hourglass_appearance": dict(num_landmarks=3, features=8, out_channels=5),
     "encoders/image_to_skeleton": dict(width=4),
@@ -297,6 +308,8 @@ EXAMPLES = {
     "pipelines/frozen_features": dict(
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
     ),
+    "pipelines/articulated": ARTICULATED,
+    **{name: {} for name in ("decoders/cutouts", "losses/body_parts", "motions/body_parts")},
     "pipelines/portrait": dict(
         encoder=dict(type="encoders/pretrained", **BACKBONE),
         flow=dict(type="motions/dis_flow"),

@@ -97,3 +97,9 @@ def test_the_checked_frames_follow_each_other_and_include_the_start():
     assert choose_span(LENGTH, 50) == range(LENGTH)
     assert choose_span(9000, 500) == range(500, 660, 2)
     assert not choose_span(10)
+
+
+def test_a_hand_that_bounces_off_a_swaying_hip_is_no_exchange():
+    x = np.abs(np.sin(np.arange(80) / 5))[:, None] * (-0.08, 0.6)
+    xy = np.stack((x, np.zeros_like(x)), axis=-1)
+    assert not find_exchanges(xy, [np.zeros((8, 8))] * 80)

@@ -1,0 +1,110 @@
+"""All that a bundled model draws is better than doing nothing, or its entry says that it is not."""
+
+import runpy
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.rendering.methods import draws, find_layer_names
+from tests.support.paths import ROOT
+from zoo.catalog.index import all_entries
+from zoo.rendering.edit_pose import Editor
+
+SIDE = 128
+STEPS = (4, 6, 9, 12)  # frames from the source to each pose
+MIN_CHANGE = 30  # grey levels
+DRAWING = ("reconstruction", "articulated", "motion_transfer", "portrait", "forecast")
+ENTRIES = {
+    name: entry
+    for name, entry in all_entries().items()
+    if entry.folder is not None and entry.architecture.removeprefix("pipelines/") in DRAWING
+}
+GENERATORS = {"mouse-arena": "rodents", "mouse-treadmill": "drawn treadmills", "puppets": "puppets"}
+
+
+def draw_worm(t):
+    x = np.linspace(0.12, 0.88, 30)
+    line = SIDE * np.column_stack((x, 0.5 + 0.12 * np.sin(8 * x + t / 4)))
+    image = np.full((SIDE, SIDE, 3), 170, np.uint8)
+    return cv2.polylines(image, [line.astype(np.int32)], False, (70, 70, 70), 7, cv2.LINE_AA)
+
+
+def make_clip(model, gallery):
+    if model.entry.dataset == "worm":
+        return np.stack([draw_worm(t) for t in range(16)])
+    generator = GENERATORS.get(model.entry.dataset) or gallery["choose_source"](model, None).name
+    return gallery["generate_clip"](generator, 0, SIDE, model)
+
+
+def distance(image, other, where):
+    image = cv2.resize(image, other.shape[1::-1], interpolation=cv2.INTER_LINEAR)
+    return np.abs(np.atleast_3d(image).astype(int) - other)[where].mean()
+
+
+def judge_pictures(model, clip, folder):
+    """Return, for each output, its error over that of the unchanged or the empty picture."""
+    files = [folder / f"{t}.png" for t in (0, *STEPS)]
+    for file, t in zip(files, (0, *STEPS)):
+        cv2.imwrite(str(file), clip[t][..., ::-1])
+    editor, ratios = Editor(model.entry.name, files), {}
+    changes = np.abs(clip[list(STEPS)].astype(int) - clip[0]).max(axis=-1) > MIN_CHANGE
+    renders = [editor.draw(1 + row, appearance=0) for row in range(len(STEPS))]
+    errors = [
+        [distance(each, clip[t], changed) for each in (render, clip[0])]
+        for render, t, changed in zip(renders, STEPS, changes)
+    ]
+    ratios["render"] = np.divide(*np.sum(errors, axis=0))
+    if "mask" in find_layer_names(model):
+        # What has changed is the subject in one of two frames.
+        masks = [
+            cv2.resize(editor.draw(row, layer="mask"), (SIDE, SIDE)) for row in (0, len(STEPS))
+        ]
+        covered = np.atleast_3d(np.maximum(*masks))[..., 0] > 127
+        ratios["mask"] = 1 - covered[changes[-1]].mean() + covered.mean()
+        own = np.atleast_3d(masks[0])[..., 0] > 127
+        if own.any():
+            layers = (editor.draw(0, layer=layer) for layer in ("foreground", "background"))
+            ratios["layers"] = np.divide(*(distance(layer, clip[0], own) for layer in layers))
+    return ratios
+
+
+def judge_forecast(model, clip):
+    frames = model.preprocess(list(clip)).images
+    seen, future = frames[: model.context], frames[model.context :][:4]
+    changed = (future - seen[-1]).abs().amax(dim=1, keepdim=True) > MIN_CHANGE / 255
+    found = model.forecast(seen[None], len(future))[0]
+    errors = [((each - future).abs() * changed).sum() for each in (found, seen[-1])]
+    return {"forecast": float(errors[0] / errors[1])}
+
+
+def judge_portrait(model, gallery):
+    picture, clip, result = gallery["animate_drawing"](model, 192, 8)
+    motions = [
+        np.abs(np.diff(np.stack(each).astype(int), axis=0)).mean() for each in (clip, result)
+    ]
+    assert np.abs(result[0].astype(int) - picture[0]).mean() < 3
+    return {"render": abs(1 - motions[1] / motions[0])}
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::registry.findings.KeypointZooWarning")
+@pytest.mark.parametrize("name", ENTRIES)
+def test_each_output_beats_doing_nothing_or_the_user_is_warned(name, tmp_path, monkeypatch, capsys):
+    monkeypatch.syspath_prepend(str(ROOT / "tools/zoo"))
+    gallery = runpy.run_path(str(ROOT / "tools/zoo/make_gallery.py"))
+    model = zoo.load(name)
+    is_warned = f"warning: {name} " in capsys.readouterr().err
+    with torch.no_grad():
+        if model.task == "forecasting":
+            ratios = judge_forecast(model, make_clip(model, gallery))
+        elif name == "flow-portraits":
+            ratios = judge_portrait(model, gallery)
+        else:
+            assert draws(model)
+            ratios = judge_pictures(model, make_clip(model, gallery), tmp_path)
+    print("RATIOS", name, ratios)
+    assert is_warned == bool(ENTRIES[name].superseded_by)
+    assert is_warned or max(ratios.values()) < 0.8, ratios
