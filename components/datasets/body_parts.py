@@ -47,7 +47,7 @@ class BodyParts(MapStyleDataset):
 
     def __init__(self, *, figures: Sequence[ImageDataset]) -> None:
         self.keypoint_names = JOINTS[:NUM_FOUND_JOINTS]
-        self._sets = [each for each in figures if isinstance(each, Figures)]
+        self._sets: list[Any] = [each for each in figures if isinstance(each, Figures)]
         if not 0 < len(self._sets) == len(figures) or any(
             each.keypoint_names != self.keypoint_names for each in self._sets
         ):

@@ -125,7 +125,7 @@ class Cutouts(nn.Module):
         return warp(source, torch.stack([windows.apply(each, cells) for each in affines]))
 
     def _cut(self, picture: Tensor, shown: Tensor, shapes: Tensor, window: Tensor) -> list[Any]:
-        cells = windows.apply(window, plane(*shown.shape[-2:], like=shown))
+        cells = windows.apply(window, plane(shown.shape[1], shown.shape[2], like=shown))
         is_outside = (cells.abs() > 1).any(dim=-1)
         shown = shown * ~is_outside
         subject = shown.sum(dim=0)
@@ -177,7 +177,7 @@ def _cut_part(picture: Tensor, maps: Tensor, window: Tensor) -> Cutout | None:
     rows, columns = (maps[0] > MIN_OPACITY).nonzero().unbind(dim=1)
     if not len(rows) or not maps[1].any():
         return None
-    cells = plane(*maps.shape[-2:], like=maps)
+    cells = plane(maps.shape[1], maps.shape[2], like=maps)
     corners = cells[rows.min(), columns.min()], cells[rows.max(), columns.max()]
     margin = 2 / maps.shape[-1]
     ends = windows.apply(window, torch.stack((corners[0] - margin, corners[1] + margin)))

@@ -116,7 +116,7 @@ class BodyParts(nn.Module):
 
     def example(self, make: Example) -> tuple[Any, ...]:
         """Return inputs for ``registry.check``."""
-        features = make.maps(self.project[0].in_channels, stride=16)
+        features = make.maps(make.node["features"], stride=16)
         xy, score = make.uniform(NUM_FOUND_JOINTS, 2, low=-1), make.uniform(NUM_FOUND_JOINTS)
         landmarks = Landmarks(xy=xy, score=score)
         return make.image(), Pose(

@@ -46,7 +46,7 @@ TRUNK_JOINTS = [NECK, *SHOULDERS, *HIPS]
 MIN_CONFIDENCE = 0.15  # of a joint whose place counts as known
 UPRIGHT_WEIGHT = 0.3  # of a point below the neck, which stands in for hips that are not shown
 MAX_STRETCH = 1.15  # of a limb, beyond its length in the source or that of an adult's
-DONOR_AREA_RATIO = 1.7  # a partner that shows this much more is drawn in a part's place
+DONOR_AREA_RATIO = 2.2  # a partner that shows this much more is drawn in a part's place
 MIN_FRONTAL_FACING = 0.5  # from which on a partner is the mirror image of a part
 HAND_LEAD = 0.04  # metres along the forearm, which steady the direction of a short hand
 USUAL_DEPTHS = (0, 0.02, *(0.05,) * 2, *(0.15,) * 2, *(0.2,) * 2, *(-0.02,) * 2, *(-0.03,) * 2)
@@ -118,7 +118,7 @@ class BodyParts(nn.Module):
         maps = {TRUNK: self._move_trunk(before, after)}
         maps[HEAD] = self._move_head(before, after, maps[TRUNK])
         bones = _find_source_bones(before)
-        moved = {}
+        moved = dict[int, Tensor]()
         for index in range(HEAD + 1, len(PARTS)):
             parent = PARTS[index].parent
             start = maps[TRUNK](bones[index][:, 0]) if parent == TRUNK else moved[parent][:, 1]

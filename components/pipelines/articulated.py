@@ -12,23 +12,17 @@ from torch.nn import functional as F
 
 from components.base_pipeline import RenderingPipeline
 from components.decoders.cutouts import Parts
-from components.ops.confidence import MIN_SCORE
 from components.ops.grid import at_least_float32, plane
 from components.ops.image import windows
 from components.ops.image.foreground_mask import dilate
 from components.ops.image.rescale import shrink
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.ops.warp import warp
-from components.rendering.bodies.anatomy import HANDS, HEAD, HEAD_TOP, NECK, WRISTS
 from components.rendering.bodies.colours import refine_by_colour
+from components.rendering.bodies.completion import complete_pose
 from components.rendering.bodies.finding import PersonFinder
 from components.rendering.bodies.geometry import (
-    MIN_SHOWN_SCORE,
-    has_hips,
-    measure_size,
     place_pose,
-    transform,
-    turn_forearms,
 )
 from components.rendering.bodies.limits import find_limits
 from registry.contract import (
@@ -57,7 +51,6 @@ from registry.thresholds import PredictThresholds
 MASKS = ("parts", "shapes")  # in the extra of a pose; they are its picture's, and do not pass on
 LEARNED = (*MASKS, "depths", "inside", "facing")
 DRAWN = ("render", "motion", "source_landmarks")
-MIN_AREA = 1e-3  # of a part, in cells of its map
 MAX_HOLE_SIZE = 256  # pixels along the shorter side of the map of the hole in the background
 MIN_CHANGE, CHANGE_MARGIN = 0.02, 6  # of a colour, and the pixels of that map around it
 NOBODY = (
@@ -76,11 +69,12 @@ class Articulated(RenderingPipeline):
     size, and find the main person in each, or warn. What does not move keeps its pixels.
 
     The landmarks are the 14 joints of Leeds Sports Pose and the middle of the head. One that lies
-    outside the picture has the lowest score. Their ``extra`` has the person's ``mask``
-    (B, 1, H/2, W/2), and what ``encoders/body_parts`` gives. It also has ``hands`` (B, 2, 2), from
-    each wrist to the middle of its hand, in metres along and across the forearm, and ``areas``
-    (B, P), the square metres that each part shows. Of a driving picture, only the joints,
-    ``hands`` and ``depths`` reach the result.
+    outside the picture has the lowest score. Their ``extra`` has each one's ``confidence`` (B, 15),
+    which may be high for such a joint, the person's ``mask`` (B, 1, H/2, W/2), and what
+    ``encoders/body_parts`` gives. It also has ``hands`` (B, 2, 2), from each wrist to the middle of
+    its hand, in metres along and across the forearm, and ``areas`` (B, P), the square metres that
+    each part shows. Of a driving picture, only the joints, ``hands`` and ``depths`` reach the
+    result.
 
     Args:
         encoder: maps a crop to logits of the 14 joints, and to features. It is not trained.
@@ -175,12 +169,12 @@ class Articulated(RenderingPipeline):
         encoding = as_encoding(self.encoder(images))
         joints = self.bottleneck(at_least_float32(need(encoding, "maps")).contiguous())
         with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
-            mass = mass_around(need(joints, "prob"), joints.xy)
+            mass = mass_around(prob := need(joints, "prob"), joints.xy)
             score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
-        pose = Pose(encoding=encoding, landmarks=replace(joints, score=score), drawn=joints.prob)
+        pose = Pose(encoding=encoding, landmarks=replace(joints, score=score), drawn=prob)
         parts = self.part_encoder(images, pose)
         with torch.autocast(images.device.type, enabled=False):
-            return _add_parts(pose.landmarks, {"parts": need(parts, "maps"), **parts.extra})
+            return complete_pose(pose.landmarks, {"parts": need(parts, "maps"), **parts.extra})
 
     @torch.no_grad()
     def find_subject(self, pictures: Tensor, where: str = "the picture") -> Landmarks:
@@ -289,29 +283,6 @@ class Articulated(RenderingPipeline):
             return replace(outputs, render=torch.lerp(source.expand_as(image), image, changed))
 
         return render
-
-
-def _add_parts(joints: Landmarks, parts: Mapping[str, Tensor]) -> Landmarks:
-    """Return the joints with the head, and with what the parts say of them."""
-    shapes = parts["shapes"].detach().sigmoid().square()
-    prob = (shapes + MIN_AREA / shapes[0, 0].numel()).flatten(2)
-    prob = prob / prob.sum(dim=2, keepdim=True)
-    centers = prob @ plane(*shapes.shape[-2:], like=shapes).flatten(0, 1)
-    xy = torch.cat((joints.xy, centers[:, [HEAD]]), dim=1)
-    confidence = need(joints, "score").clamp_min(2 * MIN_SHOWN_SCORE)
-    score, confidence = (
-        torch.cat((each, each[:, [NECK, HEAD_TOP]].amax(dim=1, keepdim=True)), dim=1)
-        for each in (torch.where(parts["inside"] > 0, confidence, MIN_SCORE), confidence)
-    )
-    heatmaps = torch.cat((need(joints, "prob"), prob[:, [HEAD]].view_as(shapes[:, :1])), dim=1)
-    pose = Landmarks(xy=xy, score=score, prob=heatmaps)
-
-    size = measure_size(xy.detach(), has_hips(pose))[:, None]
-    hands = transform(turn_forearms(xy.detach()).mT, centers[:, HANDS] - xy[:, WRISTS].detach())
-    shown = parts["parts"].softmax(dim=1)
-    areas = 4 * shown[:, 1:].detach().mean(dim=(2, 3)) / size.square()  # the crop is 2 wide
-    extra = {"mask": 1 - shown[:, :1], "hands": hands / size[..., None], "areas": areas}
-    return replace(pose, extra={**parts, **extra, "confidence": confidence})
 
 
 def _to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:

@@ -53,4 +53,4 @@ def draw_factorization(
         columns.append(
             cv2.copyMakeBorder(column, 0, 0, 0, GAP, cv2.BORDER_CONSTANT, value=(255,) * 3)
         )
-    return np.hstack(columns)[:, :-GAP]
+    return np.asarray(np.hstack(columns)[:, :-GAP], np.uint8)

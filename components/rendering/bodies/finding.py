@@ -43,7 +43,7 @@ class PersonFinder:
 
     Args:
         look: returns the poses of crops.
-        detector: proposes crops. Without one, the whole picture is the first crop.
+        detector: proposes crops. The whole picture is tried after them.
         size: side of the crops.
     """
 
@@ -82,14 +82,17 @@ class PersonFinder:
     def _propose(self, picture: Tensor) -> Iterator[list[Tensor]]:
         """Yield the windows of the likeliest people, for one size after another."""
         half = get_half_size(picture)
-        if self._detector is None:
-            yield [windows.whole(picture).to(half)]
-            return
+        if self._detector is not None:
+            yield from self._detect(picture, self._detector)
+        yield [windows.whole(picture).to(half)]  # the detector misses a person who is very near
+
+    def _detect(self, picture: Tensor, detector: InstanceDetector) -> Iterator[list[Tensor]]:
+        half = get_half_size(picture)
         frame = (255 * picture[0].float().movedim(0, -1)).round().byte().cpu().numpy()
-        usual_side = self._detector.crop_sides[1] if self._detector.crop_sides else max(frame.shape)
+        usual_side = detector.crop_sides[1] if detector.crop_sides else max(frame.shape)
         for share in SEARCHED_SHARES:
             zoom = share * max(frame.shape) / usual_side
-            [found] = self._detector.find_instances([frame], MIN_DETECTION_SCORE, zoom)
+            [found] = detector.find_instances([frame], MIN_DETECTION_SCORE, zoom)
             found = found[found.scores >= MIN_RELATIVE_SCORE * found.scores.max(initial=0)]
             centers, sides = (
                 half.new_tensor(found.centers) + 0.5 - half,
@@ -111,7 +114,7 @@ class PersonFinder:
 
 def rate(pose: Landmarks) -> float:
     """Return how clearly one pose is that of a person, from 0 to 1."""
-    return float(need(pose, "score")[0].topk(NUM_RATED_JOINTS).values.mean())
+    return float(need(pose, "extra.confidence")[0].topk(NUM_RATED_JOINTS).values.mean())
 
 
 def _measure_prominence(pose: Landmarks) -> float:

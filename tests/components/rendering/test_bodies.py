@@ -52,7 +52,7 @@ def make_pose(xy, half_size=(100.0, 100.0), hidden=(), **extra):
 
 
 def observe(figures, index):
-    """Return the image, the mask, the pose and the parts of a frame, as the generator knows them."""
+    """Return the image, the mask, the pose and the parts of a frame, as the generator has them."""
     frame = figures.render(index)
     owners = {joint: k for k, part in enumerate(anatomy.PARTS) for joint in part.turns_with}
     by_joint = [owners.get(name, 0) for name in figures.joint_names]
