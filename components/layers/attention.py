@@ -30,7 +30,9 @@ class MapAttention(nn.Module):
 
     def forward(self, maps: Tensor) -> Tensor:
         grid = torch.meshgrid(*(axis(size, like=maps) for size in maps.shape[-2:]), indexing="ij")
-        mixed: Tensor = self.layers(maps + self.position(torch.stack(grid)[None]))
+        mixed: Tensor = self.layers(
+            maps + self.position(torch.stack(grid)[None].to(self.position.weight))
+        )
         return mixed
 
 

@@ -21,7 +21,7 @@ class ForegroundMask(nn.Module):
 
     Args:
         weight: loss weight.
-        target: ``finder_mask`` takes the masks of a prepared set instead, where it has them.
+        target: ``finder_mask`` takes the masks of a prepared set instead, in frames that have one.
 
     Shapes:
         outputs.layers.mask (B, 1, H, W), outputs.foreground (B, 1, h, w) -> scalar

@@ -81,8 +81,9 @@ class BodyParts(nn.Module):
     own build. A part that the source hardly shows is taken from its partner on the other side. A
     leg without its joints moves with the trunk, and an arm hangs down.
 
-    The poses are those of ``pipelines/articulated``. Of their ``extra``, it reads ``hands``,
-    ``depths`` and ``scale``, and of the source's also ``areas`` and ``facing``. All are optional.
+    The poses are those of ``pipelines/articulated``. Of their ``extra``, it reads ``confidence``,
+    ``hands``, ``depths`` and ``scale``, and of the source's also ``areas`` and ``facing``. All are
+    optional.
 
     Args:
         shift_tolerance: metres by which the trunk or the head may seem to move, and stay still.

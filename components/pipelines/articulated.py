@@ -20,20 +20,11 @@ from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, ma
 from components.ops.warp import warp
 from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.completion import complete_pose
+from components.rendering.bodies.driving import ClipDriver, join_poses
 from components.rendering.bodies.finding import PersonFinder
-from components.rendering.bodies.geometry import (
-    place_pose,
-)
+from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
-from registry.contract import (
-    Batch,
-    Landmarks,
-    Outputs,
-    Pose,
-    as_encoding,
-    need,
-    nested,
-)
+from registry.contract import Batch, Landmarks, Outputs, Pose, as_encoding, need, nested
 from registry.findings import Finding, warn
 from registry.protocols import (
     AppearanceEncoder,
@@ -57,7 +48,6 @@ NOBODY = (
     "no person is found in {where}. Give a picture in which the head, the shoulders and the arms "
     "of one are clear; a box around the person helps."
 )
-LOST = "no person is found in some frames of the clip, and the result stands still there."
 
 
 @PIPELINES.register_module("pipelines/articulated")
@@ -186,29 +176,42 @@ class Articulated(RenderingPipeline):
         poses = [self._make_finder().find(picture) for picture in pictures.split(1)]
         if any(pose is None for pose in poses):
             raise ValueError(NOBODY.format(where=where))
-        return _join(poses)
+        return join_poses(poses)
 
-    def _find_or_warn(self, pictures: Tensor, where: str = "the picture") -> Landmarks:
+    def _find_or_warn(self, pictures: Tensor) -> Landmarks:
         """Do what `find_subject` does, but take a picture without a person for a crop of one."""
         finder, poses = self._make_finder(), []
         for picture in pictures.split(1):
             if (pose := finder.find(picture)) is None:
-                warn(Finding("no_person", NOBODY, where=where), stacklevel=3)
+                warn(Finding("no_person", NOBODY, where="the picture"), stacklevel=3)
             poses.append(finder.look_at_whole(picture) if pose is None else pose)
-        return _join(poses)
+        return join_poses(poses)
 
-    def retarget(self, pose: Landmarks, source_pose: Landmarks) -> Landmarks:
-        """Return one pose of `find_subject` at the place and in the size of another picture's."""
-        return place_pose(pose, source_pose, pose)
+    def retarget(
+        self, pose: Landmarks, source_pose: Landmarks, found: Landmarks | None = None
+    ) -> Landmarks:
+        """Return one pose of `find_subject` at the place and in the size of another picture's.
+
+        If its joints have been moved, ``found`` is the pose as it was, which keeps the rest still.
+
+        Raises:
+            ValueError: a pose is not from `find_subject`.
+        """
+        if not all("half_size" in each.extra for each in (pose, source_pose)):
+            raise ValueError("retarget takes poses of whole pictures. Get them from find_subject.")
+        found = found or pose
+        placed = place_pose(trust_moved(pose, found), source_pose, found)
+        return replace(placed, extra={**placed.extra, "scale": torch.ones_like(placed.xy[:, 0, 0])})
 
     @torch.no_grad()
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
         """Draw each person in the pose of another picture, in their own place and size.
 
         Shapes:
-            (B, 3, H, W), (B, 3, h, w) -> (B, 3, H, W)
+            (B or 1, 3, H, W), (B or 1, 3, h, w) -> (B, 3, H, W)
         """
-        pairs = zip(source, driving)
+        count = max(len(source), len(driving))
+        pairs = zip(*(each.expand(count, -1, -1, -1) for each in (source, driving)))
         return torch.cat([self.transfer(one, other[None], other) for one, other in pairs])
 
     @torch.no_grad()
@@ -218,20 +221,7 @@ class Articulated(RenderingPipeline):
         The poses are always copied. With ``initial``, the person of that frame gets the place and
         the size of the source's, whatever ``adapt_scale`` says.
         """
-        finder, source_pose = self._make_finder(), self._find_or_warn(source)
-        anchor = None if initial is None else self._find_or_warn(initial, "the reference frame")
-        last, placed, is_told = anchor, place_pose(source_pose, source_pose, None), False
-
-        def follow(frame: Tensor) -> Landmarks:
-            nonlocal last, placed, is_told
-            if (last := finder.follow(frame, last)) is not None:
-                placed = place_pose(last, source_pose, anchor)
-            elif not is_told:
-                warn(Finding("lost_person", LOST), stacklevel=2)
-                is_told = True
-            return placed
-
-        return torch.no_grad()(lambda frames: _join(list(map(follow, frames.split(1)))))
+        return ClipDriver(self._make_finder(), self._find_or_warn(source), initial)
 
     @torch.no_grad()
     def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:
@@ -249,7 +239,7 @@ class Articulated(RenderingPipeline):
                 if finding.code not in told:
                     told.add(finding.code)
                     warn(finding, stacklevel=2)
-            return render(pose)
+            return render(pose if "scale" in pose.extra else trust_moved(pose, source_pose))
 
         return draw
 
@@ -299,10 +289,3 @@ def _find_changes(images: Tensor, unmoved: Tensor, size: Sequence[int]) -> Tenso
     changed = dilate((differences / MIN_CHANGE - 1).clamp(0, 1), CHANGE_MARGIN)
     changed = F.avg_pool2d(changed, 5, stride=1, padding=2, count_include_pad=False)
     return F.interpolate(changed, images.shape[-2:], mode="bilinear")
-
-
-def _join(poses: Sequence[Any]) -> Landmarks:
-    """Return single poses as a batch."""
-    extra = {name: torch.cat([pose.extra[name] for pose in poses]) for name in poses[0].extra}
-    xy, score = (torch.cat([getattr(pose, name) for pose in poses]) for name in ("xy", "score"))
-    return Landmarks(xy=xy, score=score, extra=extra)

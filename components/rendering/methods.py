@@ -20,7 +20,7 @@ NUM_ARGUMENTS = {
     "iter_forecast": 3,
     "render": 2,
     "renderer": 1,
-    "retarget": 2,
+    "retarget": 3,
 }
 
 

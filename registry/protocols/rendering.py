@@ -34,9 +34,9 @@ class Renders(Protocol):
 
     A pipeline whose ``predict`` takes crops, but which draws whole pictures, has two more methods.
     ``find_subject(pictures, where)`` returns the poses of whole pictures, and raises a ValueError
-    that names ``where`` if one has no subject. ``retarget(pose, source_pose)`` returns the pose of
-    another picture as the source's subject would take it. Its landmarks have the subject's ``mask``
-    in their ``extra``. See ``pipelines/articulated``.
+    that names ``where`` if one has no subject. ``retarget(pose, source_pose, found)`` returns the
+    pose of another picture, which was ``found`` before any edit, as the source's subject would take
+    it. The ``extra`` of its landmarks has the subject's ``mask``. See ``pipelines/articulated``.
     """
 
     working_size: int | None = None

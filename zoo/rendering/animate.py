@@ -119,7 +119,7 @@ def animate(
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
         reference_frame: the index of the driving frame that has the source's pose. By default it is
             0, but a portrait takes another if that is clearly more like it.
-        driving_box: like ``box``, it chooses the face of the driving video.
+        driving_box: like ``box``, it chooses the face or the person of the driving video.
         face_model: a portrait model, with whose face finder both inputs are cropped as in VoxCeleb.
             It implies ``crop``, which by itself uses ``flow-portraits``.
         finder, subject: as for ``zoo.predict``; they concern the video, and imply ``crop``.
@@ -161,10 +161,11 @@ def animate(
     crops_faces = not is_portrait and (face_model is not None or (crop and is_face_model))
     if is_portrait and face_model is not None:
         raise ConfigError(f"{ref} has its own face finder. Leave out --face-model.")
-    if driving_box is not None and not (is_portrait or crops_faces):
+    chooses_person = finds_subject(model) and not crop
+    if driving_box is not None and not (is_portrait or crops_faces or chooses_person):
         raise ConfigError(
             "--driving-box chooses a face, for a portrait model or for --crop with a model of "
-            "VoxCeleb. Leave it out."
+            "VoxCeleb, or a person for factorized-people. Leave it out."
         )
     drawing = Drawing(model, ref, None if is_portrait or crops_faces else box)
     if crop and not crops_faces:
@@ -174,7 +175,7 @@ def animate(
     check_layer(layer, renders.layer_names)
     picture = read_displayed(source, background=drawing.background)
     video = DrivingVideo(driving, drawing.background)
-    whole = Drawing(model, ref)  # the box is the source's alone
+    whole = Drawing(model, ref, driving_box if chooses_person else None)
     if is_relative:
         _check_length(video, reference_frame or 0, is_portrait)
 

@@ -73,8 +73,7 @@ class Editor:
         crop: bool = False,
         subject: str | None = None,
     ) -> None:
-        self._crops = crop or subject is not None
-        if self._crops and box is not None:
+        if (crop or subject is not None) and box is not None:
             raise ValueError("--box excludes --crop and --subject. Give only one of them.")
         self.model: Any = load(ref, device=best_device())
         renders = as_renders(self.model, edits=True)
@@ -223,7 +222,7 @@ class Editor:
         if not self._finds_subject:  # its weights may have been changed since the last call
             return self._make_renderer(appearance)(pose)
         if number != appearance:
-            pose = self.model.retarget(pose, self.landmarks(appearance))
+            pose = self.model.retarget(pose, self.landmarks(appearance), self.landmarks(number))
         return self._renderer(appearance)(pose)
 
     def handle_request(self, path: str, body: Any) -> Any:

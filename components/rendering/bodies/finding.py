@@ -72,7 +72,7 @@ class PersonFinder:
 
     def look_at_whole(self, picture: Tensor) -> Landmarks:
         """Return whatever pose the picture gives as one crop."""
-        return self._look_at(picture, windows.whole(picture).to(get_half_size(picture)))
+        return self._look_at(picture, _cover(picture))
 
     def _look_at(self, picture: Tensor, window: Tensor) -> Landmarks:
         found = self._look(windows.cut(picture, window, self._size))
@@ -81,10 +81,9 @@ class PersonFinder:
 
     def _propose(self, picture: Tensor) -> Iterator[list[Tensor]]:
         """Yield the windows of the likeliest people, for one size after another."""
-        half = get_half_size(picture)
         if self._detector is not None:
             yield from self._detect(picture, self._detector)
-        yield [windows.whole(picture).to(half)]  # the detector misses a person who is very near
+        yield [_cover(picture)]  # the detector misses a person who is very near
 
     def _detect(self, picture: Tensor, detector: InstanceDetector) -> Iterator[list[Tensor]]:
         half = get_half_size(picture)
@@ -139,6 +138,11 @@ def _fit_window(pose: Landmarks) -> Tensor:
             points.append(above[None])
     low, high = torch.cat(points).clamp(-half, half).aminmax(dim=0)
     return _to_window((low + high) / 2, (high - low).max() / FILLED_SHARE, half)
+
+
+def _cover(picture: Tensor) -> Tensor:
+    half = get_half_size(picture)
+    return _to_window(0 * half, 2 * half.max(), half)
 
 
 def _to_window(center: Tensor, side: Tensor, half: Tensor) -> Tensor:

@@ -29,6 +29,7 @@ from registry.contract import Landmarks, need
 
 EPSILON = 1e-6
 MIN_SHOWN_SCORE = 10 * MIN_SCORE  # a joint that is outside the picture has less
+EDIT_TOLERANCE = 1e-3
 SIZE_TOLERANCE = 0.1  # of the logarithm of a size; a smaller change is taken for noise
 
 
@@ -92,6 +93,19 @@ def has_hips(*poses: Landmarks) -> Tensor:
     """Return where (B,) all of these poses show both hips."""
     shown = torch.broadcast_tensors(*(is_shown(pose)[:, HIPS].all(dim=1) for pose in poses))
     return torch.stack(shown).all(dim=0)
+
+
+def trust_moved(pose: Landmarks, found: Landmarks) -> Landmarks:
+    """Return an edited copy of a pose with full confidence in the joints that were moved."""
+    own, confidence = (each.extra.get("confidence") for each in (pose, found))
+    if (
+        own is None
+        or confidence is None
+        or not torch.allclose(own, confidence, atol=EDIT_TOLERANCE)
+    ):
+        return pose  # it is another pose
+    is_moved = (pose.xy - found.xy).norm(dim=-1) > EDIT_TOLERANCE
+    return replace(pose, extra={**pose.extra, "confidence": torch.where(is_moved, 1.0, own)})
 
 
 def place_pose(pose: Landmarks, source: Landmarks, anchor: Landmarks | None) -> Landmarks:

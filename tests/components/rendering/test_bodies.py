@@ -19,7 +19,7 @@ from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.bodies import anatomy
 from components.rendering.bodies.colours import refine_by_colour
-from components.rendering.bodies.geometry import place_pose
+from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
@@ -96,6 +96,15 @@ def test_a_dragged_wrist_takes_its_forearm_and_hand_along_and_nothing_else():
     assert (~is_still).nonzero()[:, 0].tolist() == [anatomy.FOREARMS[1], anatomy.HANDS[1]]
     for part in (anatomy.FOREARMS[1], anatomy.HANDS[1]):
         torch.testing.assert_close(move(STANDING[11], motion, part), dragged[11], atol=2e-3, rtol=0)
+
+
+def test_an_unsure_joint_counts_once_it_is_dragged():
+    found, dragged = make_pose(STANDING, hidden=(6, 11)), STANDING.clone()
+    dragged[11, 0] += 0.2
+    edited = trust_moved(replace(found, xy=dragged[None]), found)
+    assert edited.extra["confidence"][0, [6, 11]].tolist() == pytest.approx([MIN_SCORE, 1])
+    other = make_pose(dragged, hidden=(11,))
+    assert trust_moved(other, found) is other
 
 
 def test_a_body_keeps_its_build_in_the_pose_of_a_broad_person_in_a_wide_picture():
