@@ -16,7 +16,7 @@ from components.ops.image import windows
 from components.ops.image.foreground_mask import dilate
 from components.ops.image.inpaint import push_pull
 from components.ops.warp import warp
-from components.rendering.bodies.anatomy import FOREARMS, HANDS, PARTS, TRUNK
+from components.rendering.bodies.anatomy import FOREARMS, HANDS, PARTS, THIGHS, TRUNK
 from registry.contract import Motion, need
 from registry.ports import Ports
 from registry.roles import DECODERS
@@ -143,6 +143,10 @@ class Cutouts(nn.Module):
         # Nor must its shadow colour what it has hidden.
         known[: FOREARMS[0]] *= 1 - (1 - MIN_OPACITY) * dilate(covers, SHADOW_WIDTH)[0]
         behind = shown.new_tensor(IS_ON_TRUNK)[:, None, None] * shares[TRUNK] * (1 - shares)
+        # The hips lie under the thighs, and are in the same trousers.
+        on_thighs = shares[THIGHS].sum(dim=0) * ~is_outside
+        own[TRUNK] += on_thighs
+        behind[TRUNK] = on_thighs
         layers = torch.stack((alphas, known, own, behind), dim=1)
         return [_cut_part(picture, each, window) for each in layers]
 

@@ -221,7 +221,8 @@ class Articulated(RenderingPipeline):
         The poses are always copied. With ``initial``, the person of that frame gets the place and
         the size of the source's, whatever ``adapt_scale`` says.
         """
-        return ClipDriver(self._make_finder(), self._find_or_warn(source), initial)
+        drive = ClipDriver(self._make_finder(), self._find_or_warn(source), initial)
+        return lambda frames: drive(frames)  # a loaded model sets its mode only for a function
 
     @torch.no_grad()
     def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:

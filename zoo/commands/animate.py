@@ -7,8 +7,8 @@ closest to the image's instead, at any place and scale. --absolute copies the
 driving poses. The result keeps the image's aspect ratio and the driving
 video's timing; an .mp4 also keeps its sound.
 
-factorized-people finds a person in both, and copies each pose at the image's
-size. --box and --driving-box choose among several people.
+factorized-people instead finds a person in both, who may begin in any pose, and
+draws at the image's size. --box and --driving-box choose among several people.
 
 flow-portraits animates a face and needs no training. It chooses its reference
 frame itself, and --box and --driving-box choose among several faces. It and

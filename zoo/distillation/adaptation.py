@@ -18,6 +18,7 @@ from components.data.formats.labels import Labels
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.store.reader import FrameStore, is_prepared
+from components.rendering.methods import finds_subject
 from components.visualization.images import write_png
 from registry.build import build
 from registry.config.loader import load_config
@@ -68,7 +69,7 @@ class TooFewAnimalsError(ConfigError):
 
 def can_be_adapted(model: Model) -> bool:
     """Return whether a model is top-down, with a detector that can be trained further."""
-    if model.instance_detector is None or model.min_mean_score is None:
+    if model.instance_detector is None or model.min_mean_score is None or finds_subject(model):
         return False
     detector = TopDown.of_model(model).detector
     has_sizes = detector.crop_sides is not None and detector.input_side is not None

@@ -14,6 +14,7 @@ from torch import nn
 from registry.runtime.modules import eval_mode
 
 INFERENCE_METHODS = (
+    "find_subject",
     *("infer", "reconstruct", "compose", "edit", "animate", "transfer"),
     *("animator", "driver", "renderer", "read", "render", "forecast", "iter_forecast"),
 )

@@ -41,6 +41,7 @@ from zoo.rendering.driving import DrivingVideo
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.subject_windows import SubjectWindows
 
+SEARCH_STEP = 4  # frames between two searches for the subject, before anything is drawn
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
 
 
@@ -196,6 +197,7 @@ def animate(
     first_frame, first_seen = next(inputs.iter_pairs())
     if finds_subject(model):
         model.find_subject(drawing.to_tensor([inputs.canvas.region]), f"'{source}'")
+        _check_has_subject(model, whole, inputs, driving)
     elif crop or crops_faces:
         warn_if_unusual(model, [inputs.canvas.region], str(source))
         warn_if_unusual(model, [first_seen], str(driving))
@@ -242,6 +244,19 @@ def _load_fast(ref: str | Path) -> tuple[Model, str]:
     model = load(ref, device=best_device())
     plan = choose_precision(model, select_device())
     return plan.model, plan.precision
+
+
+def _check_has_subject(model: Model, drawing: Drawing, inputs: _Inputs, path: Path) -> None:
+    """Raise ValueError unless the model finds its subject in some frame of the driving video."""
+    errors = []
+    for _, seen in islice(inputs.iter_pairs(), None, None, SEARCH_STEP):
+        try:
+            model.find_subject(drawing.to_tensor([seen]), f"'{path}'")
+        except ValueError as error:
+            errors = [error]
+        else:
+            return
+    raise errors[0]
 
 
 def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) -> None:

@@ -23,7 +23,7 @@ from components.rendering.methods import finds_subject
 from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
@@ -293,7 +293,7 @@ def edit(
     for landmark, offset in moves.items():
         if isinstance(landmark, str) and landmark not in names:
             raise ValueError(
-                f"--move: no landmark is called '{landmark}'.{did_you_mean(landmark, names)}"
+                f"--move: no landmark is called '{landmark}'. Give one of {', '.join(names)}."
             )
         index = names.index(landmark) if isinstance(landmark, str) else landmark
         if not 0 <= index < len(pixels):

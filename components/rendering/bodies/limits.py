@@ -7,7 +7,15 @@ from collections.abc import Iterator
 
 from torch import Tensor
 
-from components.rendering.bodies.anatomy import HANDS, PARTS, SHINS, get_partner
+from components.rendering.bodies.anatomy import (
+    HANDS,
+    HEAD,
+    HEAD_TOP,
+    NECK,
+    PARTS,
+    SHINS,
+    get_partner,
+)
 from components.rendering.bodies.geometry import is_shown, to_unit
 from registry.contract import Landmarks, need
 from registry.findings import Finding
@@ -15,18 +23,34 @@ from registry.findings import Finding
 MAX_TURN_DEG = 60
 MIN_FACING = 0.5  # length of a direction that is sure enough to judge a turn by
 MIN_SHOWN_SHARE = 0.1  # of the area of an adult's part
+MIN_HEAD_SHARE = 0.4  # of the box around an adult's head
 TURNED = (
     "the pose is turned by about {degrees} degrees from the picture, which does not show that side "
-    "of the person, so the result keeps the picture's view. Give a picture that faces the same way."
+    "of the person, so the result may be twisted. Give a picture that faces the same way."
 )
 MISSING = (
     "the pose shows the {parts}, but the picture does not, so the result lacks that. Give a "
     "picture that shows as much of the person as the pose does."
 )
+HEADLESS = Finding(
+    "missing_head",
+    "much of the head is not told from the background, and will stay behind. Give a picture in "
+    "which it is clearer; edit --layer all shows the mask.",
+)
+LEAVES = Finding(
+    "leaves_picture",
+    "the pose takes the person out of the picture. Give a picture with more room around them.",
+)
 
 
 def find_limits(source: Landmarks, pose: Landmarks) -> Iterator[Finding]:
-    """Yield a warning for a turn, and one for parts that the source lacks on both sides."""
+    """Yield warnings: of a turn, of parts that the source lacks, and of leaving the picture."""
+    head = PARTS[HEAD]
+    is_cut_out = need(source, "extra.areas")[:, HEAD] >= MIN_HEAD_SHARE * head.length * head.width
+    if (is_shown(source)[:, HEAD_TOP] & ~is_cut_out).any():
+        yield HEADLESS
+    if (is_shown(pose)[:, NECK] & (pose.xy[:, NECK].abs() > 1).any(dim=-1)).any():
+        yield LEAVES
     if "facing" in pose.extra:
         directions = need(source, "extra.facing"), pose.extra["facing"]
         is_sure = math.prod(each.norm(dim=-1) >= MIN_FACING for each in directions)

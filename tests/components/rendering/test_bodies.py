@@ -141,12 +141,18 @@ def test_legs_that_the_pose_lacks_go_with_the_trunk():
     torch.testing.assert_close(ankle, STANDING[0] + torch.tensor([0.2, 0.0]), atol=1e-3, rtol=0)
 
 
-def test_a_turn_and_missing_legs_are_named():
+def test_what_a_picture_cannot_give_is_named():
     areas, front = torch.ones(1, len(anatomy.PARTS)), torch.tensor([[0.0, 1.0]])
     source = make_pose(STANDING, areas=areas, facing=front)
     assert not [*find_limits(source, make_pose(STANDING, facing=torch.tensor([[0.6, 0.8]])))]
     [turn] = find_limits(source, make_pose(STANDING, facing=torch.tensor([[1.0, 0.0]])))
     assert "turned by about 90 degrees" in turn
+    [leaves] = find_limits(source, make_pose(STANDING + torch.tensor([1.2, 0])))
+    assert "out of the picture" in leaves
+    [headless] = find_limits(
+        make_pose(STANDING, areas=areas * (torch.arange(12) != 1)), make_pose(STANDING)
+    )
+    assert "much of the head" in headless
     areas[0, anatomy.SHINS] = 0
     [missing] = find_limits(source, make_pose(STANDING))
     assert "shows the shins" in missing

@@ -51,7 +51,7 @@ def initial_options(
     if found is None or _shapes(found) != _shapes(expected):
         raise ConfigError(
             f"--init: '{ref}' has another network than fit trains. Give a model that fit made "
-            "with the same --cfg-options, or leave out --init."
+            "with the same --cfg-options, or a bundled named-* model, or leave out --init."
         )
     num_known = len(match_keypoints(store.keypoint_names, model.keypoints["names"]))
     adaptation = adaptation_options(model, ref, recipe, store, num_known)
