@@ -1,0 +1,113 @@
+"""The bundled factorized-people, through the commands, on generated people."""
+
+import runpy
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
+from registry.findings import KeypointZooWarning
+from tests.support.paths import ROOT
+from zoo.cli import main
+from zoo.rendering.animate import animate
+from zoo.rendering.edit_pose import Editor
+
+NAME, SIDE, MARGIN = "factorized-people", 160, 60
+WRIST = 11
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def draw_person():
+    return runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))["draw_person"]
+
+
+@pytest.fixture(scope="module")
+def model():
+    return zoo.load(NAME)
+
+
+@pytest.fixture
+def photo(draw_person, tmp_path, monkeypatch):
+    """A wide picture, at whose right somebody stands with raised arms."""
+    monkeypatch.chdir(tmp_path)
+    image = np.pad(draw_person(0, SIDE, 1)[0], ((0, 0), (MARGIN, 0), (0, 0)), "edge")
+    cv2.imwrite("photo.png", image[..., ::-1])
+    return image
+
+
+def read(file):
+    return cv2.imread(file)[..., ::-1]
+
+
+def is_shirt(image):
+    red, green = np.moveaxis(image[..., :2].astype(int), -1, 0)
+    return red > 2 * green
+
+
+def test_a_moved_wrist_changes_its_arm_and_keeps_all_other_pixels(photo):
+    assert main(["edit", NAME, "photo.png", "--move", "left_wrist:15,-35", "--out", "a.png"]) == 0
+    rows, columns = np.nonzero((read("a.png") != photo).any(axis=-1))
+    assert 100 < len(rows) < 0.1 * photo[..., 0].size
+    assert columns.min() > MARGIN + SIDE / 2 - 10
+
+
+def test_all_layers_stand_side_by_side(photo):
+    assert main(["edit", NAME, "photo.png", "--layer", "all", "--out", "all.png"]) == 0
+    padded = np.pad(read("all.png")[-SIDE:], ((0, 0), (0, 4), (0, 0)))
+    given, points, mask, foreground, background, render = (
+        panel[:, :-4] for panel in np.split(padded, 6, axis=1)
+    )
+    assert np.array_equal(given, photo)
+    assert np.array_equal(render, photo)
+    assert not np.array_equal(points, photo)
+    assert mask[is_shirt(photo)].mean() > 230 > 5 * mask.mean()
+    assert is_shirt(foreground)[is_shirt(photo)].mean() > 0.9
+    assert is_shirt(background).sum() < 0.02 * is_shirt(photo).sum()
+
+
+def test_a_person_keeps_their_place_in_a_clip_that_begins_empty(photo, draw_person, model):
+    clip = draw_person(3, 2 * SIDE)[[12, 12]]  # larger, and with hanging arms
+    write_video("clip.mp4", [np.full_like(clip[0], 200)] * 4 + [*clip], 10)
+    with pytest.warns(KeypointZooWarning, match="no person is found in some frames"):
+        animate(NAME, "photo.png", "clip.mp4", "moved.mp4")
+    frames = list(VideoReader("moved.mp4"))
+    before, after = (zoo.predict(model, frames[t]).xy[0, 0] for t in (0, -1))
+    assert np.abs(after - before)[[2, 3, 12]].max() < 6
+    assert before[WRIST, 1] < after[12, 1] < after[WRIST, 1]
+
+
+def test_inputs_without_a_person_are_refused(photo, capsys):
+    cv2.imwrite("wall.png", wall := np.full_like(photo, 200))
+    write_video("wall.mp4", [wall] * 3, 10)
+    assert main(["swap", NAME, "photo.png", "wall.png", "--out", "out.png"])
+    assert "no person is found in 'wall.png'" in capsys.readouterr().err
+    assert main(["animate", NAME, "photo.png", "wall.mp4", "--out", "out.mp4"])
+    assert "no person is found in 'wall.mp4'" in capsys.readouterr().err
+
+
+def test_legs_beyond_the_picture_are_left_out_and_the_mask_is_written(photo, draw_person, model):
+    image = draw_person(0, SIDE, 1, upper_body=True)[0]
+    tracks = zoo.predict(model, image, masks=True)
+    assert np.isnan(tracks.xy[0, 0, [0, 1, 4, 5]]).all()
+    assert np.isfinite(tracks.xy[0, 0, 6:]).all()
+    assert tracks.masks[0][0][is_shirt(image)].mean() > 0.95
+    cv2.imwrite("upper.png", image[..., ::-1])
+    names = Editor(NAME, ["upper.png"]).handle_request("/names/0", None)
+    assert (names[1], names[WRIST]) == (None, "left_wrist")
+
+
+def test_half_precision_takes_a_plain_tensor(photo, model):
+    image = torch.from_numpy(photo).movedim(-1, 0)[None] / 255
+    poses = [each.find_subject(image).xy for each in (model, zoo.load(NAME, dtype=torch.bfloat16))]
+    assert (poses[0] - poses[1]).abs().max() < 0.05
+
+
+def test_a_superseded_model_crops_to_a_person_and_says_where_it_fails(capsys):
+    model = zoo.load("factorized-people-home")
+    assert model.preprocess.finder == {"type": "detectors/tracked"}
+    assert "almost empty mask" in capsys.readouterr().err
