@@ -11,6 +11,7 @@ Text differs: as listed in fomm_vox.py.
 
 _base_ = "fomm_vox.py"
 
+del _base_.evaluate.metrics.akd  # its judge finds faces
 data = dict(train=dict(root="data/taichi"), test=dict(root="data/taichi"))
 train = dict(batch_size=30)
 evaluate = dict(

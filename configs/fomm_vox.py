@@ -1,8 +1,8 @@
 """The first order motion model on VoxCeleb faces.
 
 Paper: Siarohin et al., First Order Motion Model for Image Animation, NeurIPS 2019: L1 0.043, AKD
-1.294, AED 0.140 (all but L1 need other networks: metrics/keypoint_distance,
-metrics/embedding_distance).
+1.294, AED 0.140 (AED is unavailable, since no network that recognizes faces comes with the
+library).
 Data: keypoint-zoo prepare vox --raw FOLDER makes data/vox from an mp4 or a folder of frames per
 video, called <person>#<video>#<start>#<end>.mp4; one item per person.
 Iterations: 100 epochs of 75 passes, 100 000 according to the authors.
@@ -105,4 +105,11 @@ train = dict(
     lr_factors=((60_000, 1.0), (60_000, 0.1), (90_000, 0.1), (90_000, 0.01)),
     checkpoint_every=5000,
 )
-evaluate = dict(metrics=dict(l1=dict(type="metrics/l1")), crop="none")
+evaluate = dict(
+    metrics=dict(
+        l1=dict(type="metrics/l1"),
+        # It downloads DINOv2. The papers' judge finds 68 points, so their AKD is not comparable.
+        akd=dict(type="metrics/keypoint_distance", judge="flow-portraits"),
+    ),
+    crop="none",
+)

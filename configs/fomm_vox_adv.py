@@ -16,6 +16,7 @@ _base_ = "fomm_vox.py"
 critic_width = 64
 
 del _base_.train.lr_factors
+del _base_.evaluate.metrics.akd
 model = dict(
     rasterizer=dict(
         type="rasterizers/gaussian",

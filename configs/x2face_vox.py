@@ -53,4 +53,11 @@ train = dict(
     betas=(0.5, 0.999),
     checkpoint_every=5000,
 )
-evaluate = dict(metrics=dict(l1=dict(type="metrics/l1")), crop="none")
+evaluate = dict(
+    metrics=dict(
+        l1=dict(type="metrics/l1"),
+        # It downloads DINOv2. The papers' judge finds 68 points, so their AKD is not comparable.
+        akd=dict(type="metrics/keypoint_distance", judge="flow-portraits"),
+    ),
+    crop="none",
+)

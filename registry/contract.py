@@ -223,7 +223,7 @@ class Batch:
         "B T K S",
         "landmarks of a clip, S values each: 5 for mean and Cholesky factor (l11, l21, l22) of "
         "the covariance; or 6 for these and the score, or for mean and affine map (or covariance) "
-        "row by row.",
+        "row by row; or 3 for the mean and a confidence.",
         FROM_FORECAST,
     )
     poses: Tensor | None = tensor(

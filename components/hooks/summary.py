@@ -150,7 +150,11 @@ class Summary(Hook):  # type: ignore[misc]
 
 def _choose_drawn_split(pipeline: Any, datasets: Any) -> str | None:
     splits = ("test", "val", "train") if pipeline.infers else ()
-    return next((name for name in splits if datasets(name) is not None), None)
+    return next((name for name in splits if _has_images(datasets(name))), None)
+
+
+def _has_images(dataset: Any) -> bool:
+    return dataset is not None and getattr(dataset, "has_images", True)
 
 
 def summarize_setup(job: Any, start: int) -> Iterator[str]:

@@ -167,7 +167,8 @@ def context_length(batch: Batch, predicted: int) -> int:
     Raises:
         ValueError: the clip is shorter than the prediction.
     """
-    total = need(batch, "frames", "a dataset of clips (data.test)").shape[1]
+    given = "states" if batch.frames is None and batch.states is not None else "frames"
+    total = need(batch, given, "a dataset of clips (data.test)").shape[1]
     if total < predicted:
         raise ValueError(f"{predicted} frames were predicted, but the clips have only {total}.")
     return int(total - predicted)

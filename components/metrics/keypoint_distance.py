@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import pkgutil
 from typing import Any
 
 import numpy as np
@@ -12,11 +13,15 @@ from torch import Tensor, nn
 from components.metrics._base import ImageScore, scale_offsets
 from components.ops.backend.float64 import to_float64
 from components.ops.stats.aggregate import summarize
-from registry.contract import Landmarks, as_encoding
+from registry.contract import Batch, Landmarks, Outputs, as_encoding
 from registry.errors import ConfigError
+from registry.findings import Finding, show
 from registry.io.checkpoint import load, load_submodule
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import METRICS
+
+# A judge is a finished model, which only the zoo can load. It is imported if a config names one.
+JUDGE_CLASS = "zoo.evaluation.judge:Judge"
 
 
 @METRICS.register_module("metrics/keypoint_distance")
@@ -26,26 +31,30 @@ class KeypointDistance(ImageScore):
     The mean absolute difference of coordinates, over the points found in both images, then over
     frames. Also reported: the Euclidean distance that the name AKD implies; the missing rate, the
     fraction of points found in the target but not in the render, mean over frames; and the number
-    of frames left out because no point was found in the render or in the target. The detector must
-    be provided, and results of different detectors are not comparable.
+    of frames left out because no point was found in the render or in the target. Results of
+    different detectors are not comparable.
 
     Args:
-        detector: the evaluation network, a bottleneck (from a plugin) that takes images (B, 3, H,
-            W) in [0, 1]; a ``score`` of 0 means that a point was not found.
+        judge: a model of named points, as ``zoo.load`` takes it: ``named-person-v2`` for bodies, or
+            ``flow-portraits`` for faces. The result names it.
+        detector: alternatively, the evaluation network, a bottleneck (from a plugin) that takes
+            images (B, 3, H, W) in [0, 1]; a ``score`` of 0 means that a point was not found.
         encoder, bottleneck: alternatively, those of a pipeline trained here.
         weights: checkpoint of that pipeline, which finds all its points in every image.
 
     Raises:
-        ConfigError: neither or both kinds of detector are given, or the checkpoint does not fit.
+        ConfigError: not exactly one kind of detector is given, or the checkpoint does not fit.
     Source: fomm sec 4; monkeynet sec 4; lee table 1
     Differs: a target without points is left out (the official script stops there)
     """
 
     metric, unit = "keypoint_distance", "px"
+    _judge: str | None = None
 
     def __init__(
         self,
         *,
+        judge: str | None = None,
         detector: Bottleneck | None = None,
         encoder: Encoder | None = None,
         bottleneck: Bottleneck | None = None,
@@ -53,10 +62,27 @@ class KeypointDistance(ImageScore):
     ) -> None:
         modules = {"encoder": encoder, "bottleneck": bottleneck}
         provided = [value is not None for value in (*modules.values(), weights)]
-        if any(provided) is (detector is not None) or any(provided) is not all(provided):
-            raise ConfigError("set either detector, or encoder, bottleneck and weights of a run.")
+        ways = (judge is not None, detector is not None, any(provided))
+        if sum(ways) != 1 or any(provided) is not all(provided):
+            raise ConfigError(
+                "set either detector, or encoder, bottleneck and weights of a run, or a judge."
+            )
         super().__init__()
-        self.detector = detector or _TrainedDetector(modules, str(weights))
+        self._judge = judge
+        if judge is not None:
+            detector = pkgutil.resolve_name(JUDGE_CLASS)(judge)
+        self.detector: Any = detector or _TrainedDetector(modules, str(weights))
+
+    def update(self, outputs: Outputs, batch: Batch) -> None:
+        """Add a batch. If a judge's backbone cannot be downloaded, warn, and find no point."""
+        try:
+            super().update(outputs, batch)
+        except OSError as error:
+            if self._judge is None:
+                raise
+            show(Finding("no_judge", "AKD is not scored: {error}", error=str(error)))
+            self.detector = _find_nothing
+            super().update(outputs, batch)
 
     @torch.no_grad()
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
@@ -85,7 +111,7 @@ class KeypointDistance(ImageScore):
         names = np.repeat(self.names, table.shape[1])
         difference, distance, missing = table.reshape(-1, 3).T
         has_target, compared = np.isfinite(missing), np.isfinite(difference)
-        if not has_target.any():
+        if not has_target.any() and self._judge is None:  # a judge must not cost a run its L1
             raise ValueError(
                 "metrics/keypoint_distance: the detector finds no point in any true frame; "
                 "evaluate on images it was trained for, or use another detector."
@@ -95,11 +121,16 @@ class KeypointDistance(ImageScore):
             row = summarize(difference[compared], names[compared].tolist())
             row["extra"]["Euclidean"] = float(distance[compared].mean())
         row["extra"] |= {
-            "missing rate": float(missing[has_target].mean()),
+            "missing rate": float(missing[has_target].mean()) if has_target.any() else math.nan,
             "frames without points in the render": float((has_target & ~compared).sum()),
             "frames without points in the target": float((~has_target).sum()),
         }
-        return {"metric": self.metric, "unit": self.unit, **row}
+        unit = self.unit if self._judge is None else f"{self.unit}, judged by {self._judge}"
+        return {"metric": self.metric, "unit": unit, **row}
+
+
+def _find_nothing(maps: Tensor) -> Landmarks:
+    return Landmarks(xy=maps.new_zeros(len(maps), 1, 2), score=maps.new_zeros(len(maps), 1))
 
 
 class _TrainedDetector(nn.Module):

@@ -2,7 +2,8 @@
 
 ``cholesky``: mean (x, y) and the lower Cholesky factor (l11, l21, l22) of the covariance;
 ``scored``: these five and the score, for landmarks that can be absent; ``covariance`` and
-``affine``: mean and that matrix, row by row; ``points``: the mean alone.
+``affine``: mean and that matrix, row by row; ``points``: the mean alone;
+``weighted``: the mean and a confidence, for ``pipelines/pose_forecast``.
 
 Legend: B batch, T time, K landmarks, S state dimensions.
 """
@@ -18,13 +19,14 @@ from components.ops.backend.transfer import upload
 from components.ops.gaussians import positive_definite
 from components.ops.grid import at_least_float32
 
-StateType = Literal["cholesky", "covariance", "affine", "points", "scored"]
+StateType = Literal["cholesky", "covariance", "affine", "points", "scored", "weighted"]
 STATE_DIMS: dict[StateType, int] = {
     "cholesky": 5,
     "covariance": 6,
     "affine": 6,
     "points": 2,
     "scored": 6,
+    "weighted": 3,
 }
 MIN_EIGENVALUE = 1e-6  # of a covariance, as in ops/gaussians.positive_definite
 MIN_SCORED_VARIANCE = 1e-4  # a thinner ellipse would fall between the pixels of its map

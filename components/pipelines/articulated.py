@@ -247,7 +247,10 @@ class Articulated(RenderingPipeline):
     def _make_finder(self) -> PersonFinder:
         return PersonFinder(self.find_landmarks, self.instance_detector, self.working_size)
 
-    def _make_renderer(self, source: Tensor, pose: Landmarks) -> Callable[[Landmarks], Outputs]:
+    def _make_renderer(
+        self, source: Tensor, pose: Landmarks, reveal: Callable[[Tensor], Tensor] | None = None
+    ) -> Callable[[Landmarks], Outputs]:
+        """Return a function that draws; ``reveal`` maps the guessed background to a better one."""
         source = at_least_float32(source)
         logits, crops = pose.extra["parts"], pose.extra["window"]
         size = logits.shape[-1]
@@ -256,7 +259,7 @@ class Articulated(RenderingPipeline):
         shapes = F.interpolate(pose.extra["shapes"], shown.shape[-2:], mode="bilinear").sigmoid()
         decoder: Any = self.decoder
         cutouts = decoder.encode(source, Parts(shown, shapes, crops))
-        hole = _to_picture(shown.detach().sum(dim=1, keepdim=True), crops, source)
+        hole = to_picture(shown.detach().sum(dim=1, keepdim=True), crops, source)
 
         def compose(new_pose: Landmarks) -> Outputs:
             with torch.autocast(source.device.type, enabled=False):
@@ -265,10 +268,12 @@ class Articulated(RenderingPipeline):
                 image, layers = self.compositor(foreground, foreground[:, 3:], source, hole)
             return Outputs(landmarks=new_pose, motion=motion, render=image, layers=layers)
 
-        unmoved = need(compose(pose), "render").detach()
+        resting = compose(pose)
+        background = None if reveal is None else reveal(need(resting, "layers.background"))
+        unmoved = need(resting, "render").detach()
 
         def render(new_pose: Landmarks) -> Outputs:
-            outputs = compose(new_pose)
+            outputs = _put_before(compose(new_pose), background)
             image = need(outputs, "render")
             changed = _find_changes(image.detach(), unmoved, hole.shape[-2:])
             return replace(outputs, render=torch.lerp(source.expand_as(image), image, changed))
@@ -276,7 +281,16 @@ class Articulated(RenderingPipeline):
         return render
 
 
-def _to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
+def _put_before(outputs: Outputs, background: Tensor | None) -> Outputs:
+    """Return the outputs with another background (B, 3, H, W), if one is given."""
+    if background is None:
+        return outputs
+    layers = replace(need(outputs, "layers"), background=background)
+    image = torch.lerp(background, layers.foreground, layers.mask)
+    return replace(outputs, layers=layers, render=image)
+
+
+def to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
     """Return maps (B, C, h, w) of crops (B, 2, 3) as those of their pictures, at a bounded size."""
     factor = min(MAX_HOLE_SIZE / min(pictures.shape[-2:]), 1)
     height, width = (max(round(factor * side), 1) for side in pictures.shape[-2:])

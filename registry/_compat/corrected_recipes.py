@@ -1,4 +1,4 @@
-"""Let a run keep the settings that it began with, where 0.8.0 has corrected a paper's config.
+"""Let a run keep the settings that it began with, where a paper's config has been corrected since.
 
 Such a run stores no name of its config. So it is recognized by the parts of its method, and by
 lacking an argument that the correction added. A package only names its config, so the former files
@@ -91,6 +91,10 @@ CORRECTIONS = (
         ("mraa_taichi", "mraa_vox"),
         ("model.motion.draw_regions", "model.decoder.skips"),
         ("model.decoder.blend", "model.encoder.padding"),
+    ),
+    Correction(
+        ("fomm_vox_flow", "fomm_vox_flow_points", "fomm_vox", "monkeynet_vox", "x2face_vox"),
+        ("evaluate.metrics.akd",),
     ),
 )
 

@@ -36,7 +36,9 @@ LATER_COMPONENTS = frozenset(
     pipelines/pose_discovery decoders/part_colors encoders/part_colors losses/landmark_templates
     losses/mask_likelihood rasterizers/part_masks transforms/flow_mask transforms/recolor
     datasets/subject_examples datasets/subject_views detectors/student losses/subject
-    pipelines/student
+    pipelines/student datasets/body_parts decoders/cutouts encoders/body_parts losses/body_parts
+    motions/body_parts pipelines/articulated datasets/motions losses/joint_motion
+    pipelines/pose_forecast predictors/pose_mlp
     """.split()  # noqa: SIM905
 )
 # Optional attributes that roles have gained after 0.5.0. Users' classes get no default for them,

@@ -288,7 +288,7 @@ class Predictor(Network, Protocol):
     latent: int = 0
     divergence: Tensor | None = None
 
-    state: Literal["cholesky", "covariance", "affine", "points", "scored"] = "cholesky"
+    state: Literal["cholesky", "covariance", "affine", "points", "scored", "weighted"] = "cholesky"
 
     @abstractmethod
     def __call__(self, states: Tensor, steps: int) -> Tensor:

@@ -25,7 +25,7 @@ from registry.image_size import as_pair
 
 BATCH_SIZE = 3
 CLIP_LENGTH = 3
-STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2, "scored": 6}  # per landmark; else 5
+STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2, "scored": 6, "weighted": 3}  # else 5
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 from PIL import Image
 
+import zoo
 from tests.support.paths import ROOT
 
 LEFT_FOOT, RIGHT_FOOT = 10, 14
@@ -86,3 +87,24 @@ def test_a_record_replaces_what_was_measured_and_keeps_all_else(script, tmp_path
     row |= {"value": 3, "runs": 3, "range": [1, 6], "start": 9}
     del row["baselines"]
     assert json.loads(index.read_bytes()) == expected
+
+
+def test_a_score_that_does_not_say_what_was_tuned_is_not_recorded(script, tmp_path):
+    records = script("score_records")
+    index = shutil.copy(records.INDEX, tmp_path / "index.json")
+    with pytest.raises(SystemExit, match="tuned_on_test"):
+        records.report("fomm-vox", [{"benchmark": "mafl", "value": 1}], record=True, index=index)
+    assert index.read_bytes() == records.INDEX.read_bytes()
+    assert all("tuned_on_test" in score for entry in zoo.list() for score in entry.scores)
+
+
+def test_results_of_other_code_or_inputs_are_not_reused(script, tmp_path, monkeypatch):
+    records = script("score_records")
+    monkeypatch.setattr(records, "ROOT", tmp_path)
+    (tmp_path / "zoo").mkdir()
+    folders = []
+    for code, clip in (("a = 1", "x"), ("a = 1", "x"), ("a = 2", "x"), ("a = 2", "y")):
+        (tmp_path / "zoo/part.py").write_text(code)
+        folders.append(records.choose_work_folder(tmp_path, clip))
+    assert folders[0] == folders[1]
+    assert len(set(folders)) == 3

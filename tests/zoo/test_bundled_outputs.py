@@ -16,7 +16,14 @@ from zoo.rendering.edit_pose import Editor
 SIDE = 128
 STEPS = (4, 6, 9, 11)  # frames from the source to each pose
 MIN_CHANGE = 30  # grey levels
-DRAWING = ("reconstruction", "articulated", "motion_transfer", "portrait", "forecast")
+DRAWING = (
+    "reconstruction",
+    "articulated",
+    "motion_transfer",
+    "portrait",
+    "forecast",
+    "pose_forecast",
+)
 ENTRIES = {
     name: entry
     for name, entry in all_entries().items()
@@ -74,6 +81,8 @@ def judge_pictures(model, clip, folder):
 
 def judge_forecast(model, clip):
     frames = model.preprocess(list(clip)).images
+    if model.entry.name == "forecast-people":
+        frames = torch.from_numpy(clip).movedim(-1, 1) / 255
     seen, future = frames[: model.context], frames[model.context :][:4]
     changed = (future - seen[-1]).abs().amax(dim=1, keepdim=True) > MIN_CHANGE / 255
     found = model.forecast(seen[None], len(future))[0]

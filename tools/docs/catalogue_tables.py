@@ -4,7 +4,7 @@ A hand-written page asks for a table of scores with one of these comments. All f
 next ``<!-- end -->`` is replaced.
 
     <!-- scores: BENCHMARK ... -->            a column for each benchmark, and a row for each model
-    <!-- headline: ENTRY:BENCHMARK ... -->    a row for each score, with its start and best baseline
+    <!-- headline: ENTRY:BENCHMARK ... -->    a row for each score, with its data and best baseline
 """
 
 from __future__ import annotations
@@ -22,9 +22,7 @@ from zoo.catalog.method import KINDS
 from zoo.catalog.scores import Score, describe_runs
 
 REQUEST = re.compile(r"(<!-- (scores|headline): (.+?) -->\n).*?(?=<!-- end -->)", re.DOTALL)
-TUNED = "tuned on the test data"
-DESIGNS = {"paper": "a paper's design", "small": "a paper's design, made small"}  # by kind
-OWN_DESIGN = "our design"
+TUNED, NOTHING = "tuned on the test data", "nothing"
 
 
 def config_tables(entries: Sequence[Entry], heading: str = "##") -> Iterator[str]:
@@ -107,19 +105,10 @@ def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
         entry = by_name[name]
         score = next(each for each in entry.scores if each["benchmark"] == benchmark)
         metric = _with_direction(overview.describe_metric(score), score)
-        runs = describe_runs(score)
-        design = DESIGNS.get(score.get("kind", entry.kind), OWN_DESIGN)
-        row = {
-            "score": f"[{score['dataset']}]({score['source']}): {metric}",
-            "model": f"{_label(entry, score)}, {design}",
-            "result": str(score["value"]) + (f" ({runs})" if runs else ""),
-            "start": str(score.get("start", "")),
-            "strongest baseline": overview.describe_best_baseline(score),
-            "pretrained": score.get("pretrained", "nothing"),
-            TUNED: score.get("tuned_on_test", "nothing"),
-        }
-        rows.append(row)
-    return table(tuple(rows[0]), [tuple(row.values()) for row in rows])
+        what = f"`{score.get('model', _name(entry))}`: [{metric}]({score['source']})"
+        data = f"{score['dataset']}, {score['subset']}"
+        rows.append((what, data, str(score["value"]), overview.describe_best_baseline(score)))
+    return table(("what is measured", "on which data", "result", "best baseline"), rows)
 
 
 def _name(entry: Entry) -> str:
@@ -152,4 +141,5 @@ def _cell(score: Score) -> str:
 def _join(scores: Iterable[Score], key: str) -> str:
     """Return the items that the scores list under a key, each of them once."""
     items = (each for score in scores for each in score.get(key, "").split(", "))
-    return ", ".join(filter(None, dict.fromkeys(items)))
+    named = [item for item in dict.fromkeys(items) if item]
+    return ", ".join([item for item in named if item != NOTHING] or named)

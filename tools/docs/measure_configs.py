@@ -16,7 +16,7 @@ from pathlib import Path
 from statistics import fmean
 
 from face_errors import HOG_BASELINE, score_hog
-from score_records import report, summarize
+from score_records import choose_work_folder, report, summarize
 
 import registry
 import zoo
@@ -72,6 +72,7 @@ def main() -> None:
         task.add_argument("--work", type=Path, default=Path("work_dirs/configs"))
         task.add_argument("--record", action="store_true", help="store them in zoo/index.json")
     args = parser.parse_args()
+    args.work = choose_work_folder(args.work, getattr(args, "root", ""))
 
     if args.task == "faces":
         measure_faces(args)

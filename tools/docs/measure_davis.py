@@ -4,7 +4,7 @@
 
 DAVIS is the unpacked DAVIS 2016, and BADJA a clone of github.com/benjiebob/BADJA. Each clip becomes
 a video that goes through the README's functions with their defaults. All of it takes about three
-hours on one core. Repeating the command keeps what is finished.
+hours on one core. With unchanged code, repeating the command keeps what is finished.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from statistics import fmean
 import davis
 import numpy as np
 from feature_clusters import find_cluster_landmarks
-from score_records import NO_TRAINING, report, summarize
+from score_records import NO_TRAINING, choose_work_folder, report, summarize
 
 import zoo
 from components.data.formats.detect_format import read_labels
@@ -177,6 +177,7 @@ def main(words: Sequence[str] | None = None) -> None:
     extent.add_argument("--clips", nargs="+", choices=TUNING_CLIPS + OTHER_CLIPS, metavar="CLIP")
     extent.add_argument("--record", action="store_true", help="store the scores in zoo/index.json")
     args = parser.parse_args(words)
+    args.work = choose_work_folder(args.work, args.davis.resolve(), args.badja.resolve())
 
     for task in args.tasks:
         measure, names, entry, model = TASKS[task]

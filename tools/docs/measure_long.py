@@ -4,7 +4,7 @@
         [--baseline CHECKOUT] [--mediapipe PYTHON]
 
 Each journey runs in a fresh process on one core, and all times are CPU seconds. Longer recordings
-play CLIP back and forth. Repeating the command keeps what is finished.
+play CLIP back and forth. With unchanged code, repeating the command keeps what is finished.
 """
 
 from __future__ import annotations
@@ -150,6 +150,8 @@ def _absolute(text: str) -> Path:
 
 
 def main(words: Sequence[str]) -> None:
+    from score_records import choose_work_folder  # an earlier release also runs this file
+
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("clip", metavar="CLIP", type=_absolute)
     parser.add_argument("--subject", metavar="BOX", help="as for prepare video")
@@ -159,6 +161,7 @@ def main(words: Sequence[str]) -> None:
     parser.add_argument("--mediapipe", metavar="PYTHON", help="an interpreter that has it")
     parser.add_argument("--work", type=_absolute, default="work_dirs/long")
     args = parser.parse_args(words)
+    args.work = choose_work_folder(args.work, args.clip, args.subject, args.boxes, args.baseline)
 
     tasks: dict[str, Callable[[Path], Figures]] = {}
     if args.baseline:

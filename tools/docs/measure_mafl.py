@@ -18,7 +18,7 @@ from typing import Any
 import numpy as np
 import torch
 from face_errors import HOG_BASELINE, face_errors, read_faces, score_hog
-from score_records import NO_TRAINING, report, summarize
+from score_records import NO_TRAINING, choose_work_folder, report, summarize
 
 import registry
 import zoo
@@ -94,6 +94,7 @@ def main() -> None:
     parser.add_argument("--work", type=Path, default=Path("work_dirs/mafl"))
     parser.add_argument("--record", action="store_true", help="store the scores in zoo/index.json")
     args = parser.parse_args()
+    args.work = choose_work_folder(args.work, Path(args.root).resolve(), args.iterations)
 
     errors, scores = {}, []
     for name in args.variants:

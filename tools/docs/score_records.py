@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 from collections.abc import Mapping, Sequence
@@ -11,7 +12,13 @@ from typing import Any
 
 from zoo.catalog.scores import Score
 
-INDEX = Path(__file__).resolve().parents[2] / "zoo/index.json"
+ROOT = Path(__file__).resolve().parents[2]
+INDEX = ROOT / "zoo/index.json"
+CODE = (  # all that can change a score
+    *(f"{folder}/**/*.py" for folder in ("registry", "components", "zoo", "configs", "tools/docs")),
+    *("components/**/*.yaml", "zoo/bundled/*/manifest.json"),
+)
+DIGEST_LENGTH = 12
 NO_TRAINING = {"train.iterations": 1, "train.lr": 1e-12}  # the options that give a model's start
 MEASURED_KEYS = ("value", "runs", "range", "interval", "start", "baselines")
 SCORES = re.compile(r',\n {6}"scores": \[\n.*?\n {6}\]', re.DOTALL)
@@ -37,11 +44,26 @@ def summarize(
     return score
 
 
+def choose_work_folder(work: Path, *inputs: object) -> Path:
+    """Return the folder within ``work`` that only this code with these inputs has written to.
+
+    A script may keep what is finished there, and still never reports the result of earlier code.
+    """
+    files = sorted(file for pattern in CODE for file in ROOT.glob(pattern))
+    digest = hashlib.sha256(repr([str(each) for each in inputs]).encode())
+    for file in files:
+        digest.update(file.relative_to(ROOT).as_posix().encode() + file.read_bytes())
+    return work / digest.hexdigest()[:DIGEST_LENGTH]
+
+
 def report(entry: str, scores: Sequence[Score], *, record: bool, index: Path = INDEX) -> None:
     """Print the scores of an entry; with ``record``, they also replace those in the index.
 
     What was typed beside an earlier score of the same benchmark and setting is kept, such as what
     was tuned. The rest of the file keeps its layout.
+
+    Raises:
+        SystemExit: a record would not say what was tuned.
     """
     for score in scores:
         print(entry, json.dumps(score))
@@ -52,6 +74,11 @@ def report(entry: str, scores: Sequence[Score], *, record: bool, index: Path = I
     for score in scores:
         earlier = rows.get(_key(score), {})
         rows[_key(score)] = {k: v for k, v in earlier.items() if k not in MEASURED_KEYS} | score
+        if "tuned_on_test" not in rows[_key(score)]:
+            raise SystemExit(
+                f"{index}: add a score of {score['benchmark']} to {entry}, whose tuned_on_test "
+                'says what was chosen with these data in view, or "nothing". Then repeat this.'
+            )
     lines = ",\n".join(" " * 8 + json.dumps(row, ensure_ascii=False) for row in rows.values())
 
     first = text.index(f'\n    "{entry}": {{', text.index('\n  "entries": {'))

@@ -102,6 +102,43 @@ ENTRIES = {
             "Pictures: it draws a blurred figure, and fills the background with plain colours.",
         ),
     ),
+    "keypointgan-upper-body": BundledEntry(
+        recording="gestures",
+        purpose="It finds the seven joints of BBC Pose on one person who faces the camera and is "
+        "seen from the waist up: the head, at the nose, and the wrists, elbows and shoulders. It "
+        "looks at the square in the middle of a picture, and warns if that shows nobody.\n\n"
+        "**It has learned from no labelled image, and has never seen a real person.** As in "
+        "KeypointGAN, its joints have their names from poses that belong to none of its clips. "
+        "`keypoint-zoo info` and the manual give its scores on real people. How fair it is to "
+        "people of different skin tones was not measured.",
+        split="It learned from 1,200 pairs of frames without labels, and from about 1,400 poses of "
+        "other figures without their images. It is scored on further figures, with no regression.",
+        failures=(
+            "Whole bodies, several people, and views from the side or from behind. "
+            "`factorized-people` handles more of these, and is more exact.",
+            "Hands that are crossed or above the head. A joint outside the picture is put inside.",
+            "It draws no picture: its decoder rebuilds features, and only serves its training.",
+        ),
+    ),
+    "forecast-people": BundledEntry(
+        recording="motion",
+        purpose="It continues a clip of a person, at the size and the frame rate of that clip. A "
+        "small network reads the joints of the last 0.8 seconds and predicts where they go. The "
+        "weights of `factorized-people`, which it has unchanged, find these joints and draw the "
+        "last frame in each predicted pose.\n\n"
+        "**It has never seen KTH**, and is not the paper's model `forecast-kth`. It gives one "
+        "likely future, and is not for decisions about anyone's safety or intentions.",
+        split="Its predictor learned from the joints of 100 clips, seen by random cameras, and "
+        "from generated waving, clapping and boxing. It is scored on the joints of 24 other clips. "
+        "Only through `factorized-people` has it seen the videos.",
+        failures=(
+            "A motion that has not begun, or that changes: a person at rest stays at rest. After "
+            "about a second, gestures fade and walkers go straight on.",
+            "A moving or zooming camera. The background and all other people stand still, and a "
+            "shadow stays in its place.",
+            "All that `factorized-people` cannot draw, such as a turn, a skirt or a held object.",
+        ),
+    ),
     "factorized-treadmill": BundledEntry(
         recording="treadmill",
         purpose="It follows the paws and the tail of a walking mouse, seen from the side and, in a "

@@ -3,8 +3,7 @@
     python tools/zoo/make_figures.py [NAME ...] [--work DIR]
 
 The clips are fixed by their numbers, and no frame is left out. `overview` runs the README's
-commands on its clip, for some minutes. `swap` and `forecast` first train forecast_subject on other
-clips than they show, for half an hour on one core. --work keeps these runs.
+commands on its clip, for some minutes. --work keeps these runs.
 """
 
 from __future__ import annotations
@@ -20,17 +19,21 @@ import torch
 from handheld_clip import HEIGHT, WIDTH, draw_horse_clip
 from make_gallery import (
     FRAME_MS,
+    NUM_FORECAST,
+    NUM_SEEN,
     ROOT,
     WEBP_OPTIONS,
+    continue_clip,
+    draw_poses,
+    find_poses,
     join,
     titled,
     to_images,
 )
 from PIL import Image, ImageDraw, ImageFont
-from preview_clips import draw_person
+from preview_clips import draw_person, draw_walker
 from previews import Array, Panel, colour, side_by_side, to_tensor
 
-import registry
 import zoo
 from components.data.media.video_writer import write_video
 from components.data.motion.windows import move_window
@@ -43,7 +46,7 @@ from zoo.cli import main as run_command
 
 SIDE = 176  # of a panel, in pixels
 TRUNK = KEYPOINT_NAMES.index("trunk")
-TRAINING_CLIPS = range(100, 145)
+PAPER_SIDE = 160
 OVERVIEW_REDUCTION = 2  # of the clip's frames
 CLICKED_JOINTS = {
     "nose": "nose",
@@ -157,37 +160,23 @@ def draw_arenas(frames: int = 90) -> Images:
     return [panel.finish()]
 
 
-def train_subject(work: Path) -> zoo.Model:
-    """Return forecast_subject, trained on people who exercise."""
-    (clips := work / "clips").mkdir(parents=True, exist_ok=True)
-    for number in TRAINING_CLIPS:
-        if not (file := clips / f"{number}.mp4").is_file():
-            write_video(file, np.tile(draw_person(number, 128), (3, 1, 1, 1)), 25)
-    cfg = registry.load_config("forecast_subject", {"data.train.frame_dataset.root": str(clips)})
-    with torch.enable_grad():
-        return zoo.load(registry.train(cfg, work / "forecast_subject", resume="auto").work_dir)
-
-
-def draw_swap(work: Path) -> Images:
-    """Return two people, and each of them in the other's pose."""
-    model = train_subject(work)
-    images = to_tensor([draw_person(0, SIDE)[5], draw_person(1, SIDE)[12]])
-    swapped = model.renderer(images)(model.predict(images.flip(0)).landmarks).render
-    titles = ("first", "second", "first in the second's pose", "second in the first's pose")
-    panels = to_images(torch.cat([images, swapped]), SIDE)
-    return with_titles({title: [panel] for title, panel in zip(titles, panels)})
-
-
-def draw_forecast(work: Path) -> Images:
-    """Return two clips, each beside its forecast."""
-    model, columns = train_subject(work), []
-    for number in (3, 4):
-        clip, seen = to_tensor(draw_person(number, SIDE, model.context + 20)), model.context
-        future = model.forecast(clip[None, :seen], len(clip) - seen)[0]
-        predicted = [*titled(to_images(clip[:seen], SIDE), "seen")]
-        predicted += titled(to_images(future, SIDE), "predicted")
-        columns += [[*titled(to_images(clip, SIDE), "true clip")], predicted]
-    return join(columns)
+def draw_papers() -> Images:
+    """Return a person's layers, that person in another's poses, and a forecast of a walker."""
+    model = zoo.load("factorized-people")
+    frames = NUM_SEEN + NUM_FORECAST
+    clip, photo = draw_person(1, PAPER_SIDE, frames), draw_person(0, PAPER_SIDE)[6:7]
+    source, poses = to_tensor(photo), find_poses(model, photo)
+    layers = model.renderer(source)(model.find_subject(source)).layers
+    stills = {
+        "joints": draw_poses([Image.fromarray(photo[0])], poses, model.limbs()),
+        "mask": to_images(layers.mask.expand_as(source), PAPER_SIDE),
+        "background": to_images(layers.background, PAPER_SIDE),
+    }
+    panels = {title: images * frames for title, images in stills.items()}
+    panels["another person"] = [Image.fromarray(frame) for frame in clip]
+    panels["in that pose"] = to_images(model.transfer(source[0], to_tensor(clip)), PAPER_SIDE)
+    walker = draw_walker(2, (3 * PAPER_SIDE // 2, PAPER_SIDE), frames)
+    return join([with_titles(panels), continue_clip(zoo.load("forecast-people"), walker)])
 
 
 @torch.no_grad()
@@ -203,8 +192,7 @@ def main() -> None:
         "rodents": draw_rodents,
         "figures": draw_training_figures,
         "arenas": draw_arenas,
-        "swap": partial(draw_swap, args.work),
-        "forecast": partial(draw_forecast, args.work),
+        "papers": draw_papers,
     }
     if unknown := set(args.names) - set(pictures):
         parser.error(f"no picture is named {min(unknown)}; choose from {', '.join(pictures)}")

@@ -24,7 +24,7 @@ import numpy as np
 import torch
 from make_portraits import animate_drawing
 from PIL import Image, ImageDraw, ImageFont
-from preview_clips import draw_person, draw_treadmill
+from preview_clips import draw_person, draw_treadmill, draw_walker
 from previews import (
     GREY,
     GROUND,
@@ -45,6 +45,7 @@ from components.datasets.figures import Figures
 from components.datasets.puppets import Puppets
 from components.datasets.rodents import Rodents
 from components.rendering.methods import finds_subject
+from components.visualization.images import to_uint8
 from registry.io.provenance import digest_files
 from zoo.catalog import overview
 from zoo.catalog.entry import BUILTIN_PROVIDER
@@ -55,6 +56,7 @@ PREVIEWS = ROOT / "docs/results/previews"
 INDEX = PREVIEWS / "index.json"  # by name: the caption of a picture, and the digest of the weights
 GENERATORS = {"rodents": Rodents, "figures": Figures, "puppets": Puppets}
 FACES, GESTURES, TREADMILL = "drawn faces", "gesturing figures", "drawn treadmills"
+WALKERS, NUM_SEEN, NUM_FORECAST = "walking figures", 12, 24
 RODENT_LOOKS = (("black", "plain"), ("white", "dark"), ("brown", "bedding"))  # coat and floor
 NUM_FRAMES, TRAIL_FRAMES, FRAME_MS = 24, 8, 110
 WIDTH = 720  # of a picture, in pixels
@@ -82,6 +84,8 @@ class Source(NamedTuple):
 SOURCES = {
     "flow-portraits": Source(FACES),
     "factorized-upper-body": Source(GESTURES),
+    "keypointgan-upper-body": Source(GESTURES),
+    "forecast-people": Source(WALKERS),
     "fomm-treadmill-flow": Source(TREADMILL),
     "fomm-treadmill-warp": Source(TREADMILL),
     "forecast-treadmill": Source(TREADMILL),
@@ -111,7 +115,7 @@ def choose_source(model: zoo.Model, recordings: Path | None) -> Source:
     """
     listed = SOURCES.get(model.entry.name) or SOURCES.get(model.entry.dataset)
     source = listed or Source(model.entry.dataset)
-    if source.name in (*GENERATORS, FACES, GESTURES, TREADMILL):
+    if source.name in (*GENERATORS, FACES, GESTURES, TREADMILL, WALKERS):
         return source
     if listed:
         if recordings is None:
@@ -136,6 +140,8 @@ def generate_clip(generator: str, number: int, side: int, model: zoo.Model) -> A
             (7, number), (side, side), 3 * NUM_FRAMES, (length, length), (1, 1), follow, coat, floor
         )
         return np.stack([scene.render(3 * t).image for t in range(NUM_FRAMES)])
+    if generator == WALKERS:
+        return draw_walker(number, (3 * side // 2, side), NUM_FRAMES)
     if generator == TREADMILL:
         return draw_treadmill(number, side, NUM_FRAMES)
     if generator in ("figures", GESTURES):
@@ -241,6 +247,22 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
     return Picture(join([[*titled(column, title)] for title, column in panels.items()]), caption)
 
 
+def show_forecast(model: zoo.Model) -> Picture:
+    """Draw a walker, beside the frames that a model has seen and those that it predicts."""
+    clip = draw_walker(1, (WIDTH // 2, WIDTH // 3), NUM_SEEN + NUM_FORECAST)
+    columns = [[*titled([*map(Image.fromarray, clip)], "true clip")], continue_clip(model, clip)]
+    caption = f"The model sees {NUM_SEEN} frames of a generated walker, and predicts the others."
+    return Picture(join(columns), caption)
+
+
+def continue_clip(model: zoo.Model, clip: Array) -> list[Image.Image]:
+    """Return the first frames of a clip (T, H, W, 3), and a forecast in place of the others."""
+    future = model.forecast(to_tensor(clip[:NUM_SEEN])[None], len(clip) - NUM_SEEN)[0]
+    predicted = [Image.fromarray(to_uint8(frame)) for frame in future]
+    seen = [*map(Image.fromarray, clip[:NUM_SEEN])]
+    return [*titled(seen, "seen"), *titled(predicted, "forecast")]
+
+
 def show_layers(model: zoo.Model, generator: str) -> Picture:
     """Draw the landmarks, the mask and the background that a model finds in a clip."""
     clip = generate_clip(generator, 2, side := WIDTH // 4, model)
@@ -342,6 +364,10 @@ def draw_picture(model: zoo.Model, source: Source) -> Picture:
     """Return the picture that suits a model and its source."""
     if source.name == FACES:
         return show_portrait(model)
+    if source.name == WALKERS:
+        return show_forecast(model)
+    if source.name == GESTURES and model.keypoints["semantics"] == "annotated":
+        return show_poses(model, source)
     if source.name == GESTURES:
         return show_layers(model, source.name)
     if finds_subject(model) and source.name in GENERATORS:

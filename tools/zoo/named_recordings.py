@@ -95,6 +95,11 @@ def prepare_mocap(raw: Path, out: Path) -> None:
     shutil.copyfile(raw.parent / "video_people_intel/video.mp4", out / "visitors.mp4")
 
 
+def prepare_motion(raw: Path, out: Path) -> None:
+    """Copy motion.npz, which has the arrays that ``datasets/motions`` describes."""
+    shutil.copyfile(raw / "motion.npz", out / "motion.npz")
+
+
 NAMED_RECORDINGS = {
     "mocap": Recording(
         folder="pose_prior_cmu",
@@ -184,3 +189,11 @@ def _write_instances(file: Path, names: Sequence[str], rows: Sequence[tuple[str,
             counts[image] = counts.get(image, 0) + 1
             cells = ("" if np.isnan(value) else f"{value:.2f}" for value in xy.flat)
             writer.writerow([image, counts[image], *cells])
+
+
+NAMED_RECORDINGS["motion"] = replace(
+    NAMED_RECORDINGS["mocap"],
+    folder="motion_cmu",
+    source=NAMED_RECORDINGS["mocap"].source.replace("6,005 poses", "36,331 poses"),
+    prepare=prepare_motion,
+)

@@ -39,6 +39,9 @@ EXERCISES = (
         "knee": ((0, 0, 0), (45, 0, 0)),
     },
 )
+# By joint, the middle of its forward bend, its swing and its lead in the stride, in degrees.
+GAIT = {"hip": (-10, -22, 0), "knee": (27, 24, 100), "shoulder": (0, 20, 0), "elbow": (-22, 10, 0)}
+STRIDE_SECONDS, WALKING_SPEED = 1.1, 1.2  # the second in metres per second
 GESTURE = {"shoulder": ((-15, -60, 12), (-35, 5, 28)), "elbow": ((-85, 0, 0), (-125, 0, 0))}
 
 
@@ -57,16 +60,46 @@ def dress(number: int) -> Skeleton:
     return replace(person, layers=tuple(layers))
 
 
+def draw_wall(number: int, width: int, height: int, has_floor: bool = True) -> Array:
+    """Return a backdrop (height, width, 4) from 0 to 1."""
+    backdrop = np.ones((height, width, 4), np.float32)
+    backdrop[..., :3] = np.divide(WALLS[number % len(WALLS)], 255)
+    backdrop *= np.linspace(1, 0.92, height, dtype=np.float32)[:, None, None]
+    if has_floor:
+        backdrop[round(0.82 * height) :] *= 0.85
+    return backdrop
+
+
+def draw_walker(number: int, size: tuple[int, int], frames: int, fps: float = 25) -> Array:
+    """Return a clip (frames, height, width, 3) uint8 of a person who walks in from the left."""
+    person, rng = dress(number), np.random.default_rng(number)
+    width, height = (SUPERSAMPLING * side for side in size)
+    scale, backdrop = 0.43 * height, draw_wall(number, width, height)
+    figure = random_figure(person, 1.4 * scale, rng)
+    view, images = np.array([[0.0, 0, 1], [0, -1, 0], [-1, 0, 0]]), []
+    for seconds in np.arange(frames) / fps:
+        pose = np.zeros((len(person.names), 3))
+        for side, delay in ("left", 0), ("right", np.pi):
+            phase = 2 * np.pi * seconds / STRIDE_SECONDS + delay
+            for joint, (middle, swing, lead) in GAIT.items():
+                angle = middle + swing * np.sin(phase + np.radians(lead))
+                pose[person.names.index(f"{side}_{joint}"), 0] = np.radians(angle)
+        joints, rotations = forward_kinematics(person, person.rest, pose)
+        joints = scale * joints @ view.T
+        place = (scale * (0.45 + WALKING_SPEED * seconds), 0.93 * height - joints[:, 1].max(), 0)
+        placed = Placed(figure, joints + place, view @ rotations, scale)
+        layers = rasterize([placed], (width, height))
+        image = shade(layers, backdrop.copy(), LIGHT, scale * person.size)
+        images.append(cv2.resize(image[..., :3], size, interpolation=cv2.INTER_AREA))
+    return (255 * np.clip(images, 0, 1)).round().astype(np.uint8)
+
+
 def draw_person(number: int, side: int, frames: int = PERIOD, upper_body: bool = False) -> Array:
     """Return a clip (frames, side, side, 3) uint8 of a person who exercises, or else gestures."""
     person, size, rng = dress(number), SUPERSAMPLING * side, np.random.default_rng(number)
     scale = size * (0.9 if upper_body else 0.43 * rng.uniform(0.93, 1))
     figure = random_figure(person, 1.4 * scale, rng)  # with more points, so that it has no holes
-    backdrop = np.ones((size, size, 4), np.float32)
-    backdrop[..., :3] = np.divide(WALLS[number % len(WALLS)], 255)
-    backdrop *= np.linspace(1, 0.92, size, dtype=np.float32)[:, None, None]
-    if not upper_body:
-        backdrop[round(0.82 * size) :] *= 0.85
+    backdrop = draw_wall(number, size, size, has_floor=not upper_body)
     swings = GESTURE if upper_body else EXERCISES[number % len(EXERCISES)]
     view, start, images = np.diag((1.0, -1, 1)), rng.uniform(0, 2 * np.pi), []
     for t in range(frames):

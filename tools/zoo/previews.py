@@ -12,6 +12,8 @@ import torch
 from numpy.typing import NDArray
 from PIL import Image, ImageDraw
 
+from registry.contract import Batch
+
 Array = NDArray[Any]
 Edges = Sequence[Sequence[int]]
 
@@ -78,13 +80,19 @@ def draw_preview(model: Any, dataset: Any) -> Image.Image:
     """Return a row of panels for evenly spaced items of a test set.
 
     A panel has the pose in one frame; for a forecaster, the x of the landmarks over time, in grey
-    as detected and in colour as forecast.
+    as detected and in colour as forecast. For a set without images, it has the last forecast pose.
     """
     indices = np.linspace(0, len(dataset) - 1, PANELS).astype(int).tolist()
     items = [dataset.sample(index, np.random.default_rng(0)) for index in indices]
     panels = [Panel.blank(SIDE, SIDE) for _ in items]
     with torch.no_grad():
-        if "frames" in items[0]:
+        if "states" in items[0]:
+            for panel, item in zip(panels, items):
+                states = torch.from_numpy(item["states"])[None]
+                future = model(Batch(states=states)).states[0, ..., :2].numpy()
+                centred = future - future[-1].mean(axis=0)
+                panel.pose((centred + 1) * SIDE / 2 - 0.5, model.limbs())
+        elif "frames" in items[0]:
             for panel, item in zip(panels, items):
                 detected, forecast = forecast_landmarks(model, to_tensor(item["frames"]))
                 panel.curves(detected[..., 0], fill=GREY)

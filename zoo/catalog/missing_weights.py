@@ -5,12 +5,12 @@ from __future__ import annotations
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
 from zoo.catalog.index import all_entries
 from zoo.catalog.index_file import SCOPES
+from zoo.catalog.subjects import STAND_INS
 
 DATASETS_OF_PEOPLE = (  # or the beginnings of their names
     *("bbc-pose", "deepfashion", "fashion", "human36m", "jhmdb", "kth", "lsp", "mocap"),
     *("mpi-inf-3dhp", "penn-action", "people", "puppets", "taichi"),
 )
-STAND_INS = {"bbc-pose": "factorized-people"}  # by unavailable dataset, a model to use
 
 
 def convert_command(entry: Entry) -> str:
@@ -85,7 +85,7 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
         options.append(f"Download and install the authors' weights: {command}")
     elif convert_command(entry):
         options.append(describe_manual_download(entry))
-    if stand_in := STAND_INS.get(entry.dataset):
+    if stand_in := next(iter(STAND_INS.get(entry.dataset, ())), ""):
         options.append(
             f"Use a model of such pictures, which has never seen that data: zoo.load('{stand_in}')"
         )

@@ -8,6 +8,7 @@ from typing import Any
 from zoo.catalog.entry import Entry
 from zoo.catalog.index_file import SCOPES
 from zoo.catalog.missing_weights import convert_command
+from zoo.catalog.subjects import choose_task
 from zoo.formatting import format_number
 
 # what the models of a task do besides finding landmarks
@@ -65,7 +66,7 @@ def describe_weights(entry: Entry) -> str:
 
 def run_command(entry: Entry) -> str:
     """Return a command that applies a model to the user's clip; '' if it takes no clip."""
-    return RUN_COMMANDS.get(entry.task, "").format(name=entry.name)
+    return RUN_COMMANDS.get(choose_task(entry), "").format(name=entry.name)
 
 
 def config_name(name: str) -> str:

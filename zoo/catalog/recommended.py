@@ -24,7 +24,6 @@ SUFFIXES = {
     "frames": "your own clips or photographs, mostly with the features of DINOv2",
     "clip, subject": "one subject in your own clips, filmed with any camera or a still one",
     "student": "one small network that also finds and masks its subject",
-    "warp": "a variant that moves the picture's own pixels",
-    "flow": "a variant with a loss on the optical flow",
+    "warp, flow": "a variant that moves the picture's own pixels, or has a loss on optical flow",
 }
 OTHER_SUFFIXES = "Most other words name a dataset, a subject, an ablation or a stage of training."

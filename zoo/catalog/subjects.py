@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from zoo.catalog.entry import Entry
 
 # subject -> the other words for it, in a search or in the name of an entry
@@ -30,6 +32,16 @@ DATASETS = {
     "birds": ("cub",),
     "robots": ("bair",),
 }
+# a paper's dataset -> the bundled models of such pictures, none of which has seen that data
+STAND_INS = {
+    "bbc-pose": ("factorized-people", "keypointgan-upper-body"),
+    "kth": ("forecast-people",),
+}
+# task -> the papers' words for it
+TASK_WORDS = {
+    "forecasting": ("forecast", "forecasts", "prediction"),
+    "motion-transfer": ("animate", "animation", "transfer"),
+}
 SUBJECT_OF_WORD = {word: name for name, words in SYNONYMS.items() for word in (name, *words)}
 
 
@@ -41,6 +53,21 @@ def parse_subject(word: str) -> str:
             "subject, train discovery_student on a clip of it."
         )
     return SUBJECT_OF_WORD[word]
+
+
+def find_words(entry: Entry) -> set[str]:
+    """Return the words that find an entry: of its name, data, task, method and first author."""
+    replaced = [dataset for dataset, names in STAND_INS.items() if entry.name in names]
+    task = choose_task(entry)
+    texts = [entry.name.rpartition("/")[2], entry.dataset, *replaced, task, entry.method]
+    texts += [entry.paper.partition(" ")[0], *TASK_WORDS.get(task, ())]
+    whole = {text.lower() for text in texts}
+    return whole | {word for text in whole for word in re.findall(r"[^\W_]+", text)}
+
+
+def choose_task(entry: Entry) -> str:
+    """Return what users want of an entry; one that cuts out body parts is there to animate them."""
+    return "motion-transfer" if entry.architecture == "pipelines/articulated" else entry.task
 
 
 def find_subjects(entry: Entry) -> set[str]:

@@ -15,6 +15,10 @@ paper. Without MODEL, it shows the table and the configs of its rows.
 any number of animals per frame: OKS mAP, recall, precision, error and identity
 switches.
 
+`evaluate ANIMATION --clip CLIP` scores a result of animate against the clip
+that it should equal: L1, the average keypoint distance (AKD) and the missing
+keypoint rate (MKR), each beside the unmoved picture.
+
 `evaluate CONFIG --predictions DIR` scores images that another program
 generated. The first call writes that program's inputs to DIR, and the second
 scores its outputs there.
@@ -46,7 +50,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "ref",
         nargs="?",
         metavar="REF",
-        help=f"{REF_HELP}; or a config, before its model; or predicted keypoints, with --labels",
+        help=f"{REF_HELP}; or a config, before its model; or predicted keypoints, with --labels; "
+        "or an animation, with --clip",
     )
     parser.add_argument("model", nargs="?", metavar="MODEL", help="the model, if REF is a config")
     parser.add_argument("--checkpoint", metavar="REF", help="another way to give MODEL")
@@ -87,6 +92,15 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="tolerances of OKS: one for all, or one per labelled keypoint; default: COCO's for "
         "its keypoints, else 0.1",
     )
+    parser.add_argument("--clip", metavar="CLIP", help="score the animation REF against this")
+    parser.add_argument(
+        "--picture", metavar="FILE", help="the animated image; default: the first frame of --clip"
+    )
+    parser.add_argument(
+        "--judge",
+        metavar="MODEL",
+        help="finds named points for --clip; default: named-person-v2; for faces: flow-portraits",
+    )
     parser.add_argument("--table", metavar="PAPER:N", help="also print this table of a paper")
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument(
@@ -115,6 +129,9 @@ def run(
     labels: str | None = None,
     sigmas: Sequence[float] | None = None,
     model: str | None = None,
+    clip: str | None = None,
+    picture: str | None = None,
+    judge: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     if model and checkpoint:
@@ -146,6 +163,9 @@ def run(
         predictions=predictions,
         device=device,
         launcher=launcher,
+        clip=clip,
+        picture=picture,
+        judge=judge,
     )
     if not scores and predictions:
         text = (

@@ -1,9 +1,9 @@
 """Predict the frames that follow a clip.
 
 The result shows the frames that the model has seen, in a grey border, then
-those that it predicts, in a red one. Models of the configs named *_warp or
-*_subject move the last frame's own pixels, and render at its size; only they
-take --box.
+those that it predicts, in a red one. forecast-people, and models of the configs
+named *_warp or *_subject, move the last frame's own pixels, and render at its
+size; only they take --box.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """List the configs to train and the models to use.
 
-Without arguments, it shows the config to train for each job, what the names
-of configs mean, the trained models for your recordings, and the methods.
+Without arguments, it shows the trained models for your recordings, the config
+to train for each job, what the names of configs mean, and the methods.
 --method shows all configs and weights of a method.
 A pattern or a filter gives one row per entry, those with weights first; "*"
 gives all. --json always gives every matching entry. For scores, see info.
@@ -35,7 +35,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "pattern",
         nargs="*",
         metavar="PATTERN",
-        help="glob pattern of names, such as 'fomm-*', or a subject, such as faces",
+        help="glob pattern of names, such as 'fomm-*', or a word, such as faces, bbc or forecast",
     )
     for name in ("method", "exclude", "task", "dataset", "license", "architecture"):
         subject = "names to leave out" if name == "exclude" else f"the {name}"
@@ -61,14 +61,14 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     from zoo.models.listing import list_entries
 
     entries = list_entries(pattern or "*", exclude=exclude or (), **filters)
+    for name in all_methods().keys() & set(pattern):
+        notice(f"{name} is a method: keypoint-zoo list --method {name}")
     if not entries:
         notice("no entry matches")
         if any("config" in each or "_" in each for each in pattern):  # no entry has these
             from registry.config.locations import SHIPPED_CONFIG_DIR  # lazy: imports mmengine
 
             notice(f"This lists models. The configs that train takes are in {SHIPPED_CONFIG_DIR}")
-        for name in all_methods().keys() & set(pattern):
-            notice(f"{name} is a method: keypoint-zoo list --method {name}")
         if filters.get("method"):
             notice(f"The methods are {', '.join(all_methods())}.")
         return CommandResult([], ())
@@ -83,7 +83,7 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
         lines = [line for pair in methods.items() for line in ("", *_format_method(*pair))]
         return CommandResult(entries, lines[1:])
     method_names = _wrap(f"Methods: {', '.join(method.name for method in methods)}.")
-    lines = [*_format_configs(), *_format_models(entries), *method_names, HINT]
+    lines = [*_format_models(entries), *_format_configs(), *method_names, HINT]
     return CommandResult(entries, lines)
 
 

@@ -1,4 +1,4 @@
-"""Score whatever is given: a model, predicted keypoints, or another program's images."""
+"""Score whatever is given: a model, predicted keypoints, an animation, or generated images."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ if TYPE_CHECKING:  # each kind of scoring imports only what it needs, after the 
     from zoo.models.model import Model
 
 RESULT_SUFFIXES = (".csv", ".npz", ".h5", ".slp", ".nwb")
+ANIMATION_SUFFIXES = (".mp4", ".gif")
 VALUE_FORMATS = {"": "{:.4f}", "px": "{:.2f} px"}  # by unit
 
 
@@ -29,19 +30,21 @@ class Scores(list[dict[str, Any]]):
     """The rows of a ``metrics.json``, which show themselves as a table.
 
     Each has a ``protocol``, a ``value`` and its ``unit``. Those of a model also have an
-    ``interval`` and ``baselines``, and those of predicted keypoints a ``definition``.
+    ``interval`` and ``baselines``, and those of predicted keypoints a ``definition``. Those of an
+    animation have ``baselines``, a ``definition`` and the ``judge``.
     """
 
     def format(self, width: int | None = None) -> str:
         """Return the table and its notes; a model's is continued below beyond this width."""
         if not self:
             return "no scores"
-        if "baselines" in self[0]:
+        if "interval" in self[0] and "baselines" in self[0]:
             return format_results(self, width)
-        cells = [["metric", "value", "n", "definition"]]
+        cells = [["metric", "value", *self[0].get("baselines", ()), "n", "definition"]]
         for row in self:
-            value = VALUE_FORMATS.get(row["unit"], "{}").format(row["value"])
-            cells.append([row["metric"], value, str(row["n"]), row["definition"]])
+            values = (row["value"], *row.get("baselines", {}).values())
+            texts = map(VALUE_FORMATS.get(row["unit"], "{}").format, values)
+            cells.append([row["metric"], *texts, str(row["n"]), row["definition"]])
         notes = format_notes(self[0]["warnings"])
         return "\n".join([*align_columns(cells), *self[0]["left_out"], *notes])
 
@@ -64,13 +67,16 @@ def evaluate(
     predictions: PathLike | None = None,
     device: str | torch.device | None = None,
     launcher: str = "none",
+    clip: PathLike | None = None,
+    picture: PathLike | None = None,
+    judge: str | None = None,
 ) -> Scores:
-    """Score a model beside its baselines, or predicted keypoints against labels.
+    """Score a model beside its baselines, keypoints against labels, or an animation.
 
     Args:
         ref: a run, anything else that :func:`zoo.load` takes, or a loaded model, which is left
-            unchanged. With ``labels``, it is `Tracks` or a file of them, and with ``predictions``
-            a config.
+            unchanged. With ``labels``, it is `Tracks` or a file of them, with ``predictions`` a
+            config, and with ``clip`` an animation.
         data: a prepared set with labels, or a config whose data are used. With ``without_labels``,
             any prepared set, video or folder of images. By default, the config's own.
         config: has the data and the metrics, and must describe the model; by default its own.
@@ -84,6 +90,10 @@ def evaluate(
             that program's inputs there, and returns no scores.
         device: where the model runs; by default, a GPU if one works.
         launcher: none, pytorch, slurm or mpi. Only the first process gets the scores.
+        clip: the video, GIF or folder of images that the animation should equal. The scores are
+            L1, AKD and MKR, each beside that of the unmoved picture.
+        picture: the image that was animated; by default, the first frame of ``clip``.
+        judge: the model that finds named points in both; by default ``named-person-v2``.
 
     Raises:
         ConfigError: the config is of another model, or its data are missing.
@@ -96,6 +106,12 @@ def evaluate(
     """
     scored: Any = ref
     is_for_model = any((config, data, without_labels, protocol, landmark_cache))
+    if clip is not None:
+        if is_for_model or predictions or options or labels is not None or sigmas is not None:
+            raise UsageError("--clip takes an animation, with --picture and --judge alone.")
+        return _score_animation(scored, clip, picture, judge, device)
+    if picture is not None or judge is not None or _is_video(ref):
+        raise UsageError("To score an animation, give the clip that it should equal: --clip FILE.")
     if labels is not None:
         if is_for_model or predictions or options:
             raise UsageError("--labels takes predicted keypoints, with --sigmas alone.")
@@ -127,6 +143,26 @@ def evaluate(
             launcher=launcher,
         )
     return Scores(rows)
+
+
+def _is_video(ref: Any) -> bool:
+    is_path = isinstance(ref, (str, os.PathLike))
+    return is_path and Path(ref).suffix.lower() in ANIMATION_SUFFIXES and Path(ref).is_file()
+
+
+def _score_animation(
+    ref: Any, clip: PathLike, picture: PathLike | None, judge: str | None, device: Any
+) -> Scores:
+    if not isinstance(ref, (str, os.PathLike)) or not Path(ref).exists():
+        raise UsageError(
+            f"with --clip, give the file that animate has written; there is no '{ref}'."
+        )
+    from registry.runtime.device import use_device
+    from zoo.evaluation.animation_scores import DEFAULT_JUDGE, score_animation
+
+    still = None if picture is None else Path(picture)
+    with use_device(device):
+        return Scores(score_animation(Path(ref), Path(clip), still, judge or DEFAULT_JUDGE))
 
 
 def _is_keypoints(ref: Any) -> bool:

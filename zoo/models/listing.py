@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries
-from zoo.catalog.subjects import SUBJECT_OF_WORD, find_subjects, parse_subject
+from zoo.catalog.subjects import SUBJECT_OF_WORD, find_subjects, find_words, parse_subject
 from zoo.errors import ZooError
 from zoo.models import installed
 
@@ -45,7 +45,9 @@ def list_entries(
 
     Args:
         pattern: the names to list; on the Hub, owner/name or the name alone. This and the
-            next five are globs, or lists of globs of which one must match; case is ignored.
+            next five are globs, or lists of globs of which one must match; case is ignored. A word
+            that names no entry finds those of that dataset, task or author, such as ``bbc``,
+            ``forecast`` or ``jakab``, and the bundled models that stand in for them.
         exclude: the names to leave out.
         task, dataset, license, architecture: filters on these attributes.
         metric: a filter on measured results: ``("regression", "<=", 5)`` or ``"regression<=5"``,
@@ -89,13 +91,15 @@ def list_entries(
         )
 
     included, excluded = _to_globs(pattern), _to_globs(exclude)
-    words = [word for word in included if word in SUBJECT_OF_WORD]
-    searched = {
-        parse_subject(word)
-        for word in words
-        if not any(name_matches(e.name, [word]) for e in entries)
-    }
-    entries = [e for e in entries if name_matches(e.name, included) or searched & find_subjects(e)]
+    words = {w for w in included if w and not any(name_matches(e.name, [w]) for e in entries)}
+    subjects = {SUBJECT_OF_WORD[word] for word in words if word in SUBJECT_OF_WORD}
+    entries = [
+        entry
+        for entry in entries
+        if name_matches(entry.name, included)
+        or subjects & find_subjects(entry)
+        or words & find_words(entry)
+    ]
     entries = [entry for entry in entries if not name_matches(entry.name, excluded)]
     if subject is not None:
         wanted = set(map(parse_subject, _to_globs(subject)))

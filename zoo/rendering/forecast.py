@@ -6,9 +6,11 @@ from collections import deque
 from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
+from typing import Any
 
 from components.data.media.displayed import iter_displayed
 from components.layers.condition import Choice, find_condition
+from components.pipelines.pose_forecast import MIN_POSES, PoseForecast
 from components.visualization.images import BORDER_COLOURS
 from registry.errors import ConfigError
 from registry.protocols import Forecasts
@@ -58,24 +60,28 @@ def forecast(
         raise ValueError(f"--frames must be at least 1, not {frames}.")
     model = load(ref, device=best_device())
     if model.preprocess is None or not isinstance(model, Forecasts):
-        raise ConfigError(f"{ref} does not forecast. Give a model such as forecast-puppets.")
+        raise ConfigError(f"{ref} does not forecast. Give a model such as forecast-people.")
     layer = find_condition(model)
     if layer is None and condition is not None:
         raise ConfigError(f"{ref} takes no condition. Leave out --condition.")
     if layer is not None and condition is None:
         raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
-    options = {} if layer is None else {"condition": layer.parse(condition, 1)}
+    options: dict[str, Any] = {} if layer is None else {"condition": layer.parse(condition, 1)}
     drawing, fps = Drawing(model, ref, box), DrivingVideo(clip).fps
-    context = list(deque(iter_displayed(clip, background=drawing.background), maxlen=model.frames))
-    if len(context) < model.frames:
+    stride, most, least = 1, model.frames, model.frames
+    if isinstance(model, PoseForecast):  # it sees a time, whatever the frame rate
+        stride, most, least = *model.choose_frames(fps), MIN_POSES
+        options |= {"fps": fps, "stride": stride}
+    context = list(deque(iter_displayed(clip, background=drawing.background), maxlen=most))
+    if len(context) < least:
         raise ValueError(
-            f"'{clip}' has {format_count(len(context), 'frame')}, but {ref} must see "
-            f"{model.frames}."
+            f"'{clip}' has {format_count(len(context), 'frame')}, but {ref} must see {least}."
         )
     canvas = drawing.canvas(context[-1])
     drawing.check(context, clip)
     seen = (drawing.canvas(frame).picture for frame in context)
-    predicted = map(canvas.paste, drawing.forecast(context, canvas, frames, **options))
+    given = context[(len(context) - 1) % stride :: stride]
+    predicted = map(canvas.paste, drawing.forecast(given, canvas, frames, **options))
     output = (
         canvas.present(frame, BORDER_COLOURS[number >= len(context)] if border else None)
         for number, frame in enumerate(chain(seen, predicted))

@@ -1,8 +1,9 @@
 """The result tables of the papers, as printed, to show beside a model's own scores.
 
 ``paper_tables.json`` holds each table by name. ``columns`` maps a heading to the score that belongs
-under it: a metric, or ``metric/activity`` for the mean of one activity. A row has the method, the
-config that trains it with its options (empty if there is none), and each column's printed text.
+under it: a metric, or ``metric/activity`` for the mean of one activity; it is empty if the library
+has no network for that score. A row has the method, the config that trains it with its options
+(empty if there is none), and each column's printed text.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from registry.errors import ConfigError
 from zoo.formatting import format_number
 
 Table = list[list[str]]  # the first row is the header
+UNAVAILABLE = "unavailable"
 
 
 def read_tables() -> dict[str, Any]:
@@ -48,13 +50,11 @@ def paper_tables(name: str, scores: Mapping[str, Sequence[Mapping[str, Any]]]) -
                 lines.append([method, *values, config])
             for ref, rows in scores.items():
                 model_scores = _scores_by_column(rows)
-                lines.append(
-                    [
-                        f"here: {ref}",
-                        *(format_number(model_scores.get(column)) for column in columns.values()),
-                        "",
-                    ]
+                cells = (
+                    format_number(model_scores.get(column)) if column else UNAVAILABLE
+                    for column in columns.values()
                 )
+                lines.append([f"here: {ref}", *cells, ""])
             tables[f"{key}: {table['about']}"] = lines
     if not tables:
         names = dict.fromkeys(":".join(key.split()[:2]) for key in all_tables)

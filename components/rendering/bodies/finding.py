@@ -64,11 +64,13 @@ class PersonFinder:
 
     def follow(self, picture: Tensor, last: Landmarks | None) -> Landmarks | None:
         """Return the pose near that of the frame before, or else what `find` does."""
-        if last is not None:
-            pose = self._look_closely(picture, _fit_window(last))
-            if rate(pose) >= MIN_RATING:
-                return pose
-        return self.find(picture)
+        pose = None if last is None else self.find_near(picture, last)
+        return self.find(picture) if pose is None else pose
+
+    def find_near(self, picture: Tensor, other: Landmarks) -> Landmarks | None:
+        """Return the pose near that of a neighbouring frame; None if nobody is there."""
+        pose = self._look_closely(picture, _fit_window(other))
+        return pose if rate(pose) >= MIN_RATING else None
 
     def look_at_whole(self, picture: Tensor) -> Landmarks:
         """Return whatever pose the picture gives as one crop."""

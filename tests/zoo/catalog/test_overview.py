@@ -65,19 +65,23 @@ def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
         "named-person-v2",
         "named-rodent-v2",
         "flow-portraits",
-        "factorized-upper-body",
+        "factorized-people",
+        "forecast-people",
+        "keypointgan-upper-body",
     }
+    assert lines[0].startswith("Trained models")
+    assert all("draws" in line.lower() for line in lines[1 : 2 * len(shown) : 2])
     assert "keypoint-zoo animate flow-portraits photo.jpg clip.mp4" in text
     assert "Methods: keypointgan, factorized, fomm, " in text
 
 
-def test_list_and_the_configs_page_open_with_the_configs_that_the_guides_name(capsys):
+def test_list_and_the_configs_page_have_the_configs_that_the_guides_name(capsys):
     shipped = {file.stem for file in (ROOT / "configs").glob("*.py")}
 
     def configs_in(text):
         return set(re.findall(r"(?<![\w/-])[a-z]\w+", text)) & shipped
 
-    listed = configs_in(printed(capsys, "list").partition("\n\n")[0])
+    listed = configs_in(printed(capsys, "list").split("\n\n")[1])
     assert 0 < len(listed) <= 12
     page = (ROOT / "configs/README.md").read_text("utf-8")
     assert configs_in(page.partition("\n## ")[0]) == listed
@@ -163,7 +167,7 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     assert "old" not in filled
     assert "| `new-flies` | 90.5 | 30.5 |  | its size |\n| `factorized-upper-body` | 75.9" in filled
     assert "| baseline: mean pose | 27.4 |" in filled
-    assert "our design | 90.5 | 30.5 | 70.5 (own) | nothing | its size |" in filled
+    assert "| 90.5 | 70.5 (own) |" in filled
 
 
 def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys, generator):
@@ -173,7 +177,7 @@ def test_a_mean_is_shown_with_the_number_and_range_of_its_runs(add_entry, capsys
     page += "<!-- headline: new-flies:signers -->\n<!-- end -->"
     filled = generator("catalogue_tables").fill_score_tables(page, zoo.list(["new-flies"]))
     assert "`new-flies` | 70.5 (3 runs: 60.5 to 80.5) |" in filled
-    assert "our design | 70.5 (3 runs: 60.5 to 80.5) |" in filled
+    assert f"| signers, {zoo.list('new-flies')[0].scores[0]['subset']} | 70.5 |" in filled
 
 
 def test_a_score_above_all_its_runs_is_refused():

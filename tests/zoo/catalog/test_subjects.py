@@ -37,3 +37,22 @@ def test_pretrained_leaves_out_entries_without_weights(capsys):
 def test_an_unknown_subject_names_the_known_ones():
     with pytest.raises(ValueError, match=r"subject 'horses'\. Give one of faces, people, animals"):
         zoo.list(subject="horses")
+
+
+@pytest.mark.parametrize(
+    ("word", "found", "other"),
+    [
+        ("BBC", {"factorized-bbc", "factorized-people", "keypointgan-upper-body"}, "forecast-kth"),
+        ("kth", {"forecast-kth", "forecast-people"}, "factorized-people"),
+        ("forecast", {"forecast-people", "savp-bair"}, "factorized-kth"),
+        ("animation", {"factorized-people", "fomm-vox"}, "named-person-v2"),
+        ("jakab", {"keypointgan-h36m", "imm-celeba"}, "fomm-vox"),
+    ],
+)
+def test_a_word_of_the_papers_finds_their_configs_and_the_bundled_models(word, found, other):
+    assert found <= set(zoo.names(word))
+    assert other not in zoo.names(word)
+
+
+def test_the_name_of_an_entry_finds_only_that():
+    assert zoo.names("named-person") == ["named-person"]

@@ -40,6 +40,19 @@ def test_rows_have_a_config_with_the_scores_of_the_columns():
             assert named & set(metrics), (name, config)
 
 
+@pytest.mark.slow
+def test_each_config_of_lees_table_computes_all_scores_that_it_names():
+    table = TABLES["lee 1"]
+    for _, config, *_ in table["rows"]:
+        assert set(filter(None, table["columns"].values())) == {"l1", "akd"}
+        assert set(load_config(config)["evaluate"]["metrics"]) == {"l1", "akd"}
+
+
+def test_a_score_without_a_network_is_called_unavailable():
+    (table,) = paper_tables("lee:1", {"mine": [{"protocol": "akd", "value": 2.5}]}).values()
+    assert dict(zip(table[0], table[-1]))["AED"] == "unavailable"
+
+
 def test_the_zoo_s_published_results_are_those_of_the_tables():
     printed = {(row[1], value) for _, row in ROWS for value in row[2:] if row[1] and value}
     found = 0

@@ -1,0 +1,249 @@
+"""Video prediction for a person: a predictor continues the joints, and their parts are drawn."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor, nn
+
+from components.ops.image.foreground_mask import dilate
+from components.ops.landmark_states import constant_velocity
+from components.pipelines.articulated import Articulated, to_picture
+from components.rendering.bodies.anatomy import JOINTS
+from components.rendering.bodies.entering import trace_entrance
+from components.rendering.bodies.geometry import is_shown, place_pose
+from components.rendering.context_background import context_background
+from registry.contract import Batch, Landmarks, Outputs, need
+from registry.findings import Finding, warn
+from registry.protocols import (
+    AppearanceEncoder,
+    Bottleneck,
+    Compositor,
+    Encoder,
+    InstanceDetector,
+    MotionDecoder,
+    MotionNetwork,
+    Predictor,
+)
+from registry.roles import PIPELINES
+
+if TYPE_CHECKING:
+    from registry.protocols import BatchPredictor
+
+MIN_POSES = 2
+MARGIN = 0.0  # of the crop around a person; what the mask misses within it is removed too
+NOBODY = Finding(
+    "no_person",
+    "no person is found in the last frames of the clip, so the forecast stands still. Give a clip "
+    "that ends with the head, the shoulders and the arms of one in view.",
+)
+
+
+@PIPELINES.register_module("pipelines/pose_forecast")
+class PoseForecast(Articulated):
+    """Follow the main person back from the last frame -> continue the joints -> draw that frame.
+
+    It is a ``pipelines/articulated`` with a predictor, and only the predictor is trained. That can
+    learn from states without images, such as those of ``datasets/motions``. Frames may have any
+    size and rate. What lies behind the person comes from the earlier frames, where they show it.
+
+    Args:
+        predictor: continues ``weighted`` states, as ``predictors/pose_mlp`` does.
+        context: the most states that the predictor is given. A shorter clip gives fewer.
+        frame_rate: states per second, as in training.
+        encoder, bottleneck, part_encoder, motion, decoder, compositor, instance_detector, settings:
+            as for ``pipelines/articulated``.
+
+    Shapes:
+        Batch with states (B, T, 15, 3) or frames (B, T, 3, H, W) -> Outputs with the states and the
+        true_states after the context. For frames, ``infer`` also draws them.
+
+    Source: factorized sec 4.3
+    Differs: the joints are named and supervised, and the last frame's own pixels are moved
+    """
+
+    task = "forecasting"
+    frozen_parts = (*Articulated.frozen_parts, "part_encoder")
+    main_group = "predictor"
+    context_background = True
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        part_encoder: AppearanceEncoder,
+        motion: MotionNetwork,
+        decoder: MotionDecoder,
+        compositor: Compositor,
+        predictor: Predictor,
+        instance_detector: InstanceDetector | None = None,
+        context: int = 20,
+        frame_rate: float = 25.0,
+        **settings: Any,
+    ) -> None:
+        super().__init__(
+            encoder=encoder,
+            bottleneck=bottleneck,
+            part_encoder=part_encoder,
+            motion=motion,
+            decoder=decoder,
+            compositor=compositor,
+            instance_detector=instance_detector,
+            **settings,
+        )
+        if predictor.state != "weighted":
+            raise ValueError(
+                "the predictor must take weighted states, as predictors/pose_mlp does."
+            )
+        self.predictor, self.frame_rate = predictor, frame_rate
+        self.context = self.frames = context
+        self.fills = frozenset({"states", "true_states"})
+        self.infers = self.fills | {"frames"}
+
+    def forward(self, batch: Batch) -> Outputs:
+        """Predict the states of a window that follow its context."""
+        return self._roll_out(batch, self.predictor)
+
+    @torch.no_grad()
+    def infer(self, batch: Batch) -> Outputs:
+        """Return what ``forward`` does, with the frames if the batch has some."""
+        outputs = self(batch)
+        if batch.frames is None:
+            return outputs
+        steps = batch.frames.shape[1] - self.context
+        return replace(outputs, frames=self.forecast(batch.frames[:, : self.context], steps))
+
+    def baselines(self, untrained: nn.Module) -> dict[str, BatchPredictor]:
+        """Return forecasts that keep the last pose, or the last velocity of each joint."""
+        return {
+            "copy_last": self._copy_last,
+            "constant_velocity": partial(self._roll_out, predictor=constant_velocity),
+        }
+
+    def _copy_last(self, batch: Batch) -> Outputs:
+        outputs = self._roll_out(batch, _stand_still)
+        if batch.frames is None:
+            return outputs
+        last = batch.frames[:, self.context - 1 : self.context]
+        return replace(outputs, frames=last.expand_as(batch.frames[:, self.context :]))
+
+    def _roll_out(self, batch: Batch, predictor: Callable[[Tensor, int], Tensor]) -> Outputs:
+        states = batch.states
+        if states is None:
+            clips = need(batch, "frames", "a dataset of clips, or datasets/motions")
+            states = torch.stack([_to_states(self._follow(clip), clip) for clip in clips])
+        steps = states.shape[1] - self.context
+        if steps < 1:
+            raise ValueError(
+                f"pipelines/pose_forecast: nothing is left to predict in {states.shape[1]} states, "
+                f"of which {self.context} are given. Use longer windows, or lower model.context."
+            )
+        predicted = predictor(states[:, : self.context], steps)[:, -steps:]
+        return Outputs(states=predicted, true_states=states[:, self.context :])
+
+    def choose_frames(self, fps: float) -> tuple[int, int]:
+        """Return the stride at which it looks at a clip, and how many last frames that spans."""
+        stride = max(int(fps / self.frame_rate), 1)
+        return stride, stride * math.ceil((self.context - 1) * fps / self.frame_rate / stride) + 1
+
+    @torch.no_grad()
+    def forecast(self, frames: Tensor, steps: int, fps: float | None = None) -> Tensor:
+        """Predict the frames that follow clips of ``fps`` frames a second, by default frame_rate.
+
+        Shapes:
+            (B, T, 3, H, W) in [0, 1], with any T from 2 -> (B, steps, 3, H, W)
+        """
+        return torch.stack(list(self.iter_forecast(frames, steps, frames[:, -1], fps=fps)), dim=1)
+
+    @torch.no_grad()
+    def iter_forecast(
+        self, frames: Tensor, steps: int, last: Tensor, *, fps: float | None = None, stride: int = 1
+    ) -> Iterator[Tensor]:
+        """Yield the frames of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
+
+        Shapes:
+            (B, T, 3, H, W), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
+        """
+        if fps is not None and not fps > 0:
+            raise ValueError(f"fps={fps} must be above 0.")
+        interval = self.frame_rate / (fps or self.frame_rate)  # of frames, in states
+        count = math.ceil((self.context - 1) / (interval * stride)) + 1
+        clips = torch.cat((frames[:, -count:-1], last[:, None]), dim=1)
+        each = [self._iter_frames(clip, steps, interval, stride) for clip in clips]
+        yield from map(torch.cat, zip(*each))
+
+    def _iter_frames(
+        self, clip: Tensor, steps: int, interval: float, stride: int
+    ) -> Iterator[Tensor]:
+        if poses := self._follow(clip):
+            earlier = clip[: len(clip) - len(poses) + 1]
+            poses = [*trace_entrance(earlier, poses[0], _draw_mask(poses[0], clip)), *poses]
+        if len(poses) < MIN_POSES:
+            warn(NOBODY, stacklevel=3)
+            yield from [clip[-1:]] * steps
+            return
+        clip, pose = clip[-len(poses) :], poses[-1]
+        seen = _to_states(poses, clip)
+        ages = torch.arange(int((len(seen) - 1) * interval * stride) + 1).flip(0)
+        context = _interpolate(seen, len(seen) - 1 - ages / (interval * stride))
+        ahead = math.ceil(steps * interval)
+        future = torch.cat((seen[-1:], self.predictor(context[None], ahead)[0, -ahead:]))
+        path = _interpolate(future, interval * torch.arange(1, steps + 1))
+
+        masks = torch.cat([_draw_mask(each, clip) for each in poses])
+        masks = dilate(masks, round(MARGIN * masks.shape[-2] * float(pose.extra["window"][0, 1, 1])))
+        reveal = partial(context_background, clip[None], masks[None])
+        render = self._make_renderer(clip[-1:], pose, reveal)
+        for state in path:
+            xy = state[None, :, :2] / _get_axis_scales(pose)
+            moved = place_pose(replace(pose, xy=xy), pose, None)
+            yield need(render(moved), "render").clamp(0, 1).to(clip)
+
+    @torch.no_grad()
+    def _follow(self, clip: Tensor) -> list[Landmarks]:
+        """Return the poses of the last frames (T, 3, H, W), as far back as the person is found."""
+        finder, poses = self._make_finder(), list[Landmarks]()
+        pose = finder.find(clip[-1:])
+        for earlier in reversed(range(len(clip) - 1)):
+            if pose is None:
+                break
+            poses.append(pose)
+            pose = finder.find_near(clip[earlier : earlier + 1], pose)
+        return [each for each in (pose, *poses[::-1]) if each is not None]
+
+
+def _draw_mask(pose: Landmarks, clip: Tensor) -> Tensor:
+    """Return the person's mask (1, 1, h, w) in a frame of the clip."""
+    return to_picture(pose.extra["mask"], pose.extra["window"], clip[-1:])
+
+
+def _get_axis_scales(pose: Landmarks) -> Tensor:
+    """Return the factors (2,) that give x the unit of y."""
+    half = pose.extra["half_size"][0]
+    return half / half[1]
+
+
+def _to_states(poses: Sequence[Landmarks], clip: Tensor) -> Tensor:
+    """Return the states (T, 15, 3) of a clip, whose last frames have these poses."""
+    states = clip.new_zeros((len(clip), len(JOINTS), 3), dtype=torch.float32)
+    for t, pose in enumerate(poses, len(clip) - len(poses)):
+        states[t, :, :2] = pose.xy[0] * _get_axis_scales(pose)
+        states[t, :, 2] = (is_shown(pose) * pose.extra["confidence"])[0]
+    return states
+
+
+def _interpolate(states: Tensor, times: Tensor) -> Tensor:
+    """Return states (T, K, 3) at times (N,) from 0 to T - 1, as (N, K, 3)."""
+    times = times.to(states).clamp(0, len(states) - 1)
+    before = times.long().clamp_max(len(states) - 2)
+    return torch.lerp(states[before], states[before + 1], (times - before)[:, None, None])
+
+
+def _stand_still(states: Tensor, steps: int) -> Tensor:
+    return states[:, -1:].expand(-1, steps, -1, -1)

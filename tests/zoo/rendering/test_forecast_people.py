@@ -1,0 +1,66 @@
+"""The bundled forecast-people and keypointgan-upper-body, on generated people."""
+
+import runpy
+
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
+from registry.findings import KeypointZooWarning
+from tests.support.paths import ROOT
+from zoo.cli import main
+
+SIZE = (192, 128)
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def clips():
+    return runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))
+
+
+def locate_shirt(frame):
+    red, green = np.moveaxis(frame[..., :2].astype(int), -1, 0)
+    return np.nonzero(red > 2 * green)[1].mean()
+
+
+def measure_stride(frame):
+    return np.ptp(np.nonzero(frame[100:].max(axis=-1) < 100)[1])
+
+
+@pytest.mark.parametrize("fps", [12, 60])
+def test_a_walker_goes_on_at_the_pace_of_any_frame_rate(clips, fps, tmp_path):
+    seen, steps = round(0.35 * fps), round(0.6 * fps)
+    clip = clips["draw_walker"](0, SIZE, seen + steps, fps)
+    write_video(tmp_path / "clip.mp4", clip[:seen], fps)
+    words = ["forecast", "forecast-people", tmp_path / "clip.mp4", "--frames", steps, "--no-border"]
+    assert main([*map(str, words), "--out", str(tmp_path / "next.mp4")]) == 0
+    reader = VideoReader(tmp_path / "next.mp4")
+    frames = np.stack(list(reader))
+    assert (frames.shape, reader.fps) == (clip.shape, fps)
+    start, true, found = map(locate_shirt, (clip[seen - 1], clip[-1], frames[-1]))
+    assert found - start == pytest.approx(true - start, rel=0.25)
+    strides = [[measure_stride(frame) for frame in each[seen:]] for each in (frames, clip)]
+    assert np.ptp(strides[0]) > 0.4 * np.ptp(strides[1])
+
+
+def test_it_has_the_weights_of_factorized_people_and_warns_of_an_empty_clip():
+    model, drawing = zoo.load("forecast-people"), zoo.load("factorized-people").state_dict()
+    assert all(torch.equal(model.state_dict()[key], value) for key, value in drawing.items())
+    wall = torch.full((1, 3, 3, 64, 80), 0.7)
+    with pytest.warns(KeypointZooWarning, match="no person is found in the last frames"):
+        assert torch.equal(model.forecast(wall, 3), wall)
+
+
+def test_keypointgan_finds_an_upper_body_in_a_wide_picture_and_warns_without_one(clips):
+    model = zoo.load("keypointgan-upper-body")
+    image = np.pad(clips["draw_person"](0, 192, 1, True)[0], ((0, 0), (70, 70), (0, 0)), "edge")
+    found, reference = (zoo.predict(each, image) for each in (model, "factorized-people"))
+    true = reference.xy[0, 0, [reference.names.index(name) for name in found.names]]
+    assert np.linalg.norm(found.xy[0, 0] - true, axis=-1).mean() < 10
+    mouse = clips["draw_treadmill"](0, 192, 1)[0]
+    with pytest.warns(KeypointZooWarning, match="unlike"):
+        zoo.predict(model, mouse)

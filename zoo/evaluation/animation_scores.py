@@ -1,0 +1,114 @@
+"""Score an animation against the clip that it should equal, beside the unmoved picture."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from components.metrics.keypoint_distance import KeypointDistance
+from registry.evaluation.results_table import store_notes
+from registry.findings import Finding
+from registry.runtime.progress import track_progress
+from registry.wording import format_count
+from zoo.rendering.display_aspect import Image, resize
+from zoo.rendering.driving import DrivingVideo
+
+DEFAULT_JUDGE = "named-person-v2"
+BASELINE = "unmoved picture"
+UNAVAILABLE = "AED and FID are unavailable, since no network for them comes with the library."
+RESIZED = "'{path}' has {size[0]} x {size[1]} pixels, and is resized to the size of the clip."
+SCORES = (  # protocol, unit, definition
+    ("l1", "", "mean absolute difference of the colours, which range from 0 to 1"),
+    ("akd", "px", "mean difference of the coordinates of the points that {judge} finds in both"),
+    ("mkr", "", "share of the points that {judge} finds in the clip, but not in the result"),
+)
+
+
+def score_animation(
+    result: Path, clip: Path, picture: Path | None = None, judge: str = DEFAULT_JUDGE
+) -> list[dict[str, Any]]:
+    """Return a row each for L1, the average keypoint distance and the missing keypoint rate.
+
+    Args:
+        result, clip: videos, GIFs or folders of images, with the same number of frames.
+        picture: the image that was animated; by default, the first frame of the clip.
+        judge: a model of named points, as for ``zoo.load``.
+
+    Raises:
+        OSError, ValueError: a file cannot be read, the lengths differ, or the judge finds no point
+            in the clip.
+        ZooError, ConfigError: the judge does not exist, or has no named points.
+
+    Source: fomm sec 4; lee table 1
+    """
+    first = _read_first(clip)
+    firsts = {result: _read_first(result), picture or clip: _read_first(picture or clip)}
+    notes = [
+        Finding("resized_animation", RESIZED, "note", path=path, size=image.shape[1::-1])
+        for path, image in firsts.items()
+        if image.shape != first.shape
+    ]
+    length = _count_frames(result, clip)
+    distance, unmoved = KeypointDistance(judge=judge), _to_tensor(firsts[picture or clip], first)
+    table = []
+    pairs = zip(DrivingVideo(result), DrivingVideo(clip))
+    for pair in track_progress(pairs, length, f"judging with {judge}", "frames"):
+        drawn, true = (_to_tensor(frame, first) for frame in pair)
+        images = torch.cat((drawn, unmoved))
+        difference, _, missing = distance.compare(images, true.expand_as(images)).T
+        table.append(np.stack(((images - true).abs().mean(dim=(1, 2, 3)), difference, missing)))
+
+    values = np.ma.masked_invalid(table)  # (T, scores, the result and the baseline)
+    if not values[:, -1].count():
+        raise ValueError(
+            f"{judge} finds no point in '{clip}'. Give --judge a model of its subject, such as "
+            "flow-portraits for faces or named-rodent-v2 for mice."
+        )
+    means, counts = values.mean(axis=0).filled(np.nan).tolist(), values[..., 0].count(axis=0)
+    return [
+        {
+            "protocol": protocol,
+            "metric": protocol,
+            "unit": unit,
+            "value": value,
+            "higher_is_better": False,
+            "n": int(count),
+            "baselines": {BASELINE: baseline},
+            "definition": definition.format(judge=judge),
+            "judge": judge,
+            "left_out": [UNAVAILABLE],
+            "warnings": [],
+            **store_notes(notes),
+        }
+        for (protocol, unit, definition), (value, baseline), count in zip(SCORES, means, counts)
+    ]
+
+
+def _read_first(path: Path) -> Image:
+    frames: Iterator[Image] = iter(DrivingVideo(path))
+    if (first := next(frames, None)) is None:
+        raise ValueError(f"'{path}' has no frame. Give a video, a GIF or a folder of images.")
+    return first
+
+
+def _count_frames(result: Path, clip: Path) -> int:
+    """Return the length of both, before any time is spent on judging."""
+    own, true = (sum(1 for _ in DrivingVideo(path)) for path in (result, clip))
+    if own != true:
+        raise ValueError(
+            f"'{result}' has {format_count(own, 'frame')}, but '{clip}' has {true}. Give the clip "
+            "that drove the animation, since they are compared frame by frame."
+        )
+    return own
+
+
+def _to_tensor(image: Image, like: Image) -> Tensor:
+    """Return an image as (1, 3, H, W) in [0, 1], at the size of another."""
+    if image.shape != like.shape:
+        image = resize(image, like.shape[1::-1])
+    return torch.tensor(image).movedim(-1, 0)[None] / 255
