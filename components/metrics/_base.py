@@ -115,6 +115,7 @@ class ImageScore:
     higher_is_better = False
     metric: str
     unit: str
+    _tallies: tuple[str, ...] = ("scores", "names", "best_scores")  # see registry.evaluation.shares
 
     def __init__(self) -> None:
         self.scores: list[Array] = []
@@ -192,6 +193,7 @@ class KeypointScore:
     reads: tuple[str, ...] = ("landmarks",)
     competitors = KeypointBaselines
     _unpaired_labels: Sequence[str] = ()
+    _tallies = ("predictions", "targets", "image_sizes", "names")
 
     def __init__(
         self,

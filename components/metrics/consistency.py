@@ -36,6 +36,7 @@ class Consistency(StillBaseline):
     """
 
     _skipped_without_labels = True
+    _tallies = ("offsets",)
 
     def __init__(self) -> None:
         self.offsets: dict[str, list[Array]] = defaultdict(list)  # clip -> (K, J, 2) of each frame

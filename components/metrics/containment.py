@@ -32,6 +32,7 @@ class Containment:
     reads = ("landmarks.prob",)
     baseline = "uniform_map"
     higher_is_better = True
+    _tallies = ("masses", "names")
 
     def __init__(self) -> None:
         self.masses: list[Array] = []

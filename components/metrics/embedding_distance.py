@@ -41,6 +41,7 @@ class EmbeddingDistance(ImageScore):
     """
 
     metric, unit = "embedding_distance", "squared distance"
+    _tallies = (*ImageScore._tallies, "moments")
 
     def __init__(
         self,
@@ -53,17 +54,18 @@ class EmbeddingDistance(ImageScore):
             load_submodule(cast(nn.Module, encoder), load(weights), submodule, weights)
         super().__init__()
         self.encoder = encoder.eval()
-        self.moments: list[Moments] = [(0, 0.0, 0.0), (0, 0.0, 0.0)]  # of renders, of targets
+        # of the renders, and of the targets
+        self.moments: tuple[Moments, ...] = ((0, 0.0, 0.0), (0, 0.0, 0.0))
 
     @torch.no_grad()
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
         """Return the squared distance of each image (B,)."""
         encoder = self.encoder.to(image.device)
         first, second = (_pool_embedding(as_encoding(encoder(x.float()))) for x in (image, target))
-        self.moments = [
+        self.moments = tuple(
             (n + len(x), total + x.sum(dim=0), squares + x.T @ x)
             for (n, total, squares), x in zip(self.moments, (first, second))
-        ]
+        )
         return (first - second).square().sum(dim=1)
 
     def compute(self) -> dict[str, Any]:

@@ -46,6 +46,8 @@ class Equivariance(StillBaseline):
     Source: none; for two series of points it is 1 minus Lin's concordance coefficient
     """
 
+    _tallies = ("landmarks", "mapped_back", "names")
+
     def __init__(self) -> None:
         self.landmarks: list[Array] = []
         self.mapped_back: list[Array] = []

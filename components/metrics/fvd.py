@@ -38,6 +38,7 @@ class Fvd:
     reads: tuple[str, ...] = ("frames",)
     baseline = "copy_last"
     unit = "FVD"
+    _tallies = ("embeddings",)
 
     def __init__(self, *, weights: str) -> None:
         self.network = i3d(weights)

@@ -37,6 +37,8 @@ class Jitter(StillBaseline):
     Source: none
     """
 
+    _tallies = ("predictions", "targets", "names")
+
     def __init__(self) -> None:
         self.predictions: list[Array] = []
         self.targets: list[Array] = []

@@ -29,6 +29,8 @@ class MaskIou:
     baseline = "mean_mask"
     fits = True
     higher_is_better = True
+    _tallies = ("statistics", "names")
+    _fit_tallies = ("mask_sum", "count")
 
     def __init__(self) -> None:
         self.mask_sum = torch.zeros(())

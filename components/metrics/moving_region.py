@@ -32,6 +32,7 @@ class MovingRegion:
 
     reads = ("render",)
     baseline = "copy_source"
+    _tallies = ("errors", "names")
 
     def __init__(self) -> None:
         self.errors: list[Array] = []

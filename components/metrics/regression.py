@@ -84,6 +84,7 @@ class Regression(KeypointScore):
 
     # for pickles of earlier releases
     penalty = 0.0
+    _fit_tallies = ("fit_predictions", "fit_targets", "fit_names")
 
     def __init__(
         self,

@@ -29,6 +29,7 @@ class StateError:
     """
 
     reads = ("states", "true_states")
+    _tallies = ("scores", "names")
 
     def __init__(self) -> None:
         self.scores: list[Array] = []

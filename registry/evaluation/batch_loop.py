@@ -3,27 +3,30 @@
 ``registry.protocols.Metric`` says what a metric must and may have. Each predictor (a function from
 a batch to outputs) gets a copy of it; the copies share networks that are attributes of the metric.
 One more copy scores the metric's own trivial prediction, ``guess``.
+
+Of several processes, each loads and scores its own batches; see ``shares.py``. The first also reads
+those of the others, for the observers and for the metrics that cannot be divided.
 """
 
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import nullcontext, suppress
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import nn
 
 from registry.config.sections import parse_section
-from registry.contract import Batch, Outputs, map_tensors
+from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
 from registry.evaluation.last_frame import can_score
+from registry.evaluation.shares import FIT_TALLIES, TALLIES, Share
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
-from registry.runtime.work_sharing import Mapper, map_distributed, map_local
 from registry.typecheck import is_shipped
 
 if TYPE_CHECKING:
@@ -55,7 +58,7 @@ def score_predictors(
     device: torch.device,
     guesses: Metrics | None = None,
     observers: Sequence[Any] = (),
-    mapper: Mapper = map_local,
+    together: bool = False,
 ) -> dict[str, Metrics]:
     """Score several predictors in one pass over a split, after one over ``data.fit`` if needed.
 
@@ -69,7 +72,7 @@ def score_predictors(
         guesses: filled with copies of the metrics that have scored the metric's own guess.
         observers: baselines and other objects whose ``fit`` and ``update`` get all batches;
             ``data.fit`` is read only if a metric or one of them with ``predict`` needs it.
-        mapper: runs the predictors on the batches.
+        together: all processes make this call; only the results of the first are complete.
 
     Returns:
         Predictor -> protocol -> a copy of the metric that has seen the split.
@@ -85,56 +88,52 @@ def score_predictors(
     metrics_need_fit = any(metric.fits for metric in metrics.values())
     baselines_need_fit = any(hasattr(observer, "predict") for observer in observers)
 
+    settings = parse_section(cfg, "evaluate")
+    share = Share.of_this_process() if together else Share()
+    own_observers = observers if share.is_first else ()
+    guessers = {name: copy_metric(m) for name, m in metrics.items() if guesses is not None}
+
     def predict_all(batch: Batch) -> dict[str, Any]:
         with torch.no_grad():
             return {key: predict(batch) for key, predict in predictors.items()}
 
-    def predict_for_fit(batch: Batch) -> dict[str, Any]:
-        results = _predict_landmarks(predict_all, batch) if metrics_need_fit else {}
-        return _drop_unread_maps(results, [metric for metric in metrics.values() if metric.fits])
-
-    def predict_for_test(batch: Batch) -> dict[str, Any]:
-        return _drop_unread_maps(predict_all(batch), metrics.values())
-
-    settings = parse_section(cfg, "evaluate")
-    if metrics_need_fit or (baselines_need_fit and datasets("fit") is not None):
-        batches = _iter_split("fit", datasets, cfg, settings.fit_items, device)
-        for batch, results in mapper(predict_for_fit, batches):
-            for observer in observers:
+    def fit() -> None:
+        for batch, is_own in _iter_split("fit", datasets, cfg, settings.fit_items, device, share):
+            names = [name for name, m in metrics.items() if m.fits and share.takes(m, is_own)]
+            results = _predict_landmarks(predict_all, batch) if names else {}
+            for observer in own_observers:
                 observer.fit(batch)
             for key, outputs in results.items():
-                for metric in copies[key].values():
-                    if metric.fits:
-                        metric.fit(outputs, replace(batch, source=None))
-    batches = _iter_split(split, datasets, cfg, settings.max_items, device)
-    for batch, results in mapper(predict_for_test, batches):
-        for observer in observers:
-            observer.update(batch)
-        views = {name: metric.view(batch) for name, metric in reference_metrics.items()}
-        for key, outputs in results.items():
-            for name, metric in copies[key].items():
-                update_metric(metric, outputs, batch, views[name], predictors[key])
-        if guesses is not None:
-            for name, metric in reference_metrics.items():
-                if (guess := metric.guess(batch)) is not None:
-                    guess_metric = guesses.setdefault(name, copy_metric(metrics[name]))
-                    update_metric(guess_metric, guess, batch, views[name], metric.guess)
+                for name in filter(copies[key].__contains__, names):
+                    copies[key][name].fit(outputs, replace(batch, source=None))
+
+    def update() -> None:
+        for batch, is_own in _iter_split(split, datasets, cfg, settings.max_items, device, share):
+            names = [name for name, m in metrics.items() if share.takes(m, is_own)]
+            results = predict_all(batch) if is_own or names else {}
+            for observer in own_observers:
+                observer.update(batch)
+            views = {name: m.view(batch) for name, m in reference_metrics.items() if name in names}
+            for key, outputs in results.items():
+                for name in filter(copies[key].__contains__, names):
+                    update_metric(copies[key][name], outputs, batch, views[name], predictors[key])
+            if guesses is not None:
+                score_guesses(guesses, batch, views)
+
+    def score_guesses(guesses: Metrics, batch: Batch, views: Mapping[str, Batch | None]) -> None:
+        for name, metric in reference_metrics.items():
+            # a guess may come from all of data.fit, which only the first process has joined
+            is_due = share.is_first if metric.fits else name in views
+            if is_due and (guess := metric.guess(batch)) is not None:
+                guesser = guesses.setdefault(name, guessers[name])
+                view = views[name] if name in views else metric.view(batch)
+                update_metric(guesser, guess, batch, view, metric.guess)
+
+    scorers = {(key, name): m for key, each in copies.items() for name, m in each.items()}
+    if metrics_need_fit or (baselines_need_fit and datasets("fit") is not None):
+        share.run_and_join(fit, scorers, FIT_TALLIES)
+    share.run_and_join(update, {**scorers, **guessers}, TALLIES)
     return copies
-
-
-def _drop_unread_maps(results: dict[str, Any], metrics: Iterable[Metric]) -> dict[str, Any]:
-    """Keep only the points if no metric reads more, since maps are slow to send between processes.
-
-    A user's metric may read more than it states, so it gets everything.
-    """
-    if not all(is_shipped(type(m)) and set(m.reads) == {"landmarks"} for m in metrics):
-        return results
-    reduced = dict(results)
-    for key, outputs in results.items():
-        if isinstance(outputs, Outputs) and outputs.landmarks is not None:
-            points = replace(outputs.landmarks, prob=None, descriptors=None)
-            reduced[key] = Outputs(landmarks=points)
-    return reduced
 
 
 @torch.no_grad()
@@ -172,18 +171,25 @@ def _iter_split(
     cfg: Mapping[str, Any],
     limit: int | None,
     device: torch.device,
-) -> Iterator[Batch]:
-    """Yield the batches of a dataset."""
+    share: Share,
+) -> Iterator[tuple[Batch, bool]]:
+    """Yield the batches of a dataset that this process reads, and whether each is of its share."""
     dataset, workers = datasets(name), parse_section(cfg, "data").workers
+    batch_size = parse_section(cfg, "evaluate").batch_size
     indices = evenly_spaced(len(dataset), limit)
-    with progress_bar(len(indices), f"evaluating on data.{name}") as progress:
-        batch_size = parse_section(cfg, "evaluate").batch_size
-        for number, arrays in enumerate(iter_batches(dataset, indices, batch_size, workers), 1):
+    own = share.select(math.ceil(len(indices) / batch_size))
+    if not share.is_first:
+        indices = indices[own.start * batch_size : own.stop * batch_size]
+    bar = progress_bar(len(indices), f"evaluating on data.{name}") if share.is_first else None
+    with nullcontext() if bar is None else bar as progress:
+        batches = iter_batches(dataset, indices, batch_size, workers)
+        for count, arrays in enumerate(batches, 1):
             # The small results that are kept lie between freed images, whose gaps would add up.
-            if number % RELEASE_EVERY == 0:
+            if count % RELEASE_EVERY == 0:
                 release_freed_memory()
-            yield to_batch(arrays, device)
-            progress.update(len(next(iter(arrays.values()))))
+            yield to_batch(arrays, device), count <= len(own)
+            if progress is not None:
+                progress.update(len(next(iter(arrays.values()))))
 
 
 def count_scored_images(cfg: Mapping[str, Any], datasets: LazyDatasets) -> int:
@@ -191,16 +197,3 @@ def count_scored_images(cfg: Mapping[str, Any], datasets: LazyDatasets) -> int:
     settings = parse_section(cfg, "evaluate")
     limits = {"fit": settings.fit_items, "test": settings.max_items}
     return sum(len(evenly_spaced(len(datasets(name) or ()), limits[name])) for name in limits)
-
-
-def map_across_processes(
-    device: torch.device, predict: Callable[[Batch], Any], batches: Iterable[Batch]
-) -> Iterator[tuple[Batch, Any]]:
-    """Distribute batches over processes; tensors go via the CPU, as each has its own GPU."""
-    to_device = partial(map_tensors, function=lambda tensor: tensor.to(device))
-    to_cpu = partial(map_tensors, function=torch.Tensor.cpu)
-
-    def predict_remotely(batch: Batch) -> Any:
-        return to_cpu(predict(to_device(batch)))
-
-    return map(to_device, map_distributed(predict_remotely, map(to_cpu, batches)))

@@ -24,7 +24,6 @@ from registry.errors import ConfigError
 from registry.evaluation.batch_loop import (
     count_scored_images,
     make_predictor,
-    map_across_processes,
     score_predictors,
 )
 from registry.evaluation.keypoint_names import find_model_names, get_names, pair_names
@@ -37,7 +36,6 @@ from registry.findings import Finding
 from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.io.start_weights import Weights, find_changed
-from registry.runtime.work_sharing import map_local
 
 if TYPE_CHECKING:
     from registry.evaluation.batch_loop import Metrics
@@ -130,8 +128,8 @@ def evaluate(
         datasets: those of the run, if already built.
         metrics_out: filled with the metrics that have seen the trained pipeline.
         landmarks: folder in which the landmarks of every image are cached.
-        together: all processes joined by ``init_work_sharing`` make this call and share the
-            batches.
+        together: all processes joined by ``init_work_sharing`` make this call, and each scores
+            its share of the batches.
         start: the weights before the run's first step, for the baseline ``start``; see
             :func:`registry.io.start_weights.read_start`.
 
@@ -179,7 +177,7 @@ def evaluate(
             device,
             guesses=guesses,
             observers=[*keypoint_baselines.values(), leakage],
-            mapper=partial(map_across_processes, device) if together else map_local,
+            together=together,
         )
     if together and torch.distributed.get_rank():
         return []
