@@ -36,7 +36,15 @@ OUT_OF_MEMORY_MESSAGES = (
     "not enough memory",  # the same on other systems
     "Insufficient memory",  # OpenCV
     "Cannot allocate memory",  # the kernel, when a loader process is started
-    "insufficient shared memory",  # a container's /dev/shm
+)
+SHARED_MEMORY_MESSAGES = (
+    "insufficient shared memory",  # a loader process has died of it
+    "unable to allocate shared memory",  # torch 2.14
+    "unable to write to file </torch_",  # torch 2.6
+)
+MEMORY_ADVICE = (
+    "Compute batches in parts (train.micro_batches=4), or lower evaluate.batch_size, data.workers "
+    "or the size of the images."
 )
 GPU_MEMORY_ADVICE = "If other programs fill the GPU, use another (--device cuda:N) or --device cpu."
 # Faults of the machine; CUDA's other errors, such as an illegal access, are bugs.
@@ -63,6 +71,11 @@ def as_run_error(error: BaseException) -> RunError | None:
             f"a loader process ended unexpectedly, as when memory runs out ({match[0].strip()}) "
             "Lower data.workers or batch_size, or set data.workers=0."
         )
+    if isinstance(error, RuntimeError) and any(part in text for part in SHARED_MEMORY_MESSAGES):
+        return RunError(
+            "shared memory ran out (/dev/shm). Lower data.workers or batch_size, or give the "
+            "container more, as with `docker run --shm-size=8g`."
+        )
     if isinstance(error, RuntimeError) and any(part in text for part in UNUSABLE_GPU_MESSAGES):
         return RunError(
             f"the GPU cannot be used ({first_line(error)}). Use --device cpu; `keypoint-zoo "
@@ -74,10 +87,7 @@ def as_run_error(error: BaseException) -> RunError | None:
             on_gpu = "CUDA" in text  # CUDA's errors end with advice on debugging
             line = first_line(error) if on_gpu else last_line.strip()[:200]
             reason, advice = f" ({line})" if line else "", f" {GPU_MEMORY_ADVICE}" if on_gpu else ""
-            return RunError(
-                f"memory ran out{reason}. Compute batches in parts (train.micro_batches=4), or "
-                f"lower evaluate.batch_size, data.workers or the size of the images.{advice}"
-            )
+            return RunError(f"memory ran out{reason}. {MEMORY_ADVICE}{advice}")
     return None
 
 

@@ -28,6 +28,7 @@ from registry.config.sections import Data
 from registry.contract import Batch
 from registry.data.deferred_images import DeferredImages, identify_rows
 from registry.data.finder_masks import FINDER_MASK_KEYS, apply_transform, sample_with_masks
+from registry.data.shared_memory import fit_workers
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
 
@@ -435,16 +436,33 @@ class _SeededSubset(Dataset[dict[str, Any]]):
 
 
 def iter_batches(dataset: Any, indices: Sequence[int], batch_size: int, workers: int = 0) -> Loader:
-    """Return the collated batches of the given items, in order."""
+    """Return the collated batches of the given items, in order.
+
+    It starts fewer ``workers`` if their batches would not fit the shared memory.
+    """
+    items = _SeededSubset(dataset, indices)
+
+    def measure_batch() -> int:
+        return batch_size * _count_bytes(collate([items[0]]))
+
     return Loader(
-        _SeededSubset(dataset, indices),
+        items,
         batch_size=batch_size,
-        num_workers=workers,
+        num_workers=fit_workers(workers, measure_batch) if len(items) else 0,
         collate_fn=collate,
         worker_init_fn=init_worker,
         # its own generator: validation must not advance the one that training uses
         generator=torch.Generator().manual_seed(0),
     )
+
+
+def _count_bytes(value: Any) -> int:
+    """Return the bytes of the tensors in a collated batch."""
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, (list, tuple)):
+        return sum(map(_count_bytes, value))
+    return value.nbytes if isinstance(value, Tensor) else 0
 
 
 def training_subset(length: int, train_size: int | None, limit: int) -> list[int]:

@@ -21,6 +21,7 @@ from registry.errors import ConfigError, RunError
 from registry.runtime import network, progress
 from registry.runtime.device import check_gpu, select_device
 from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
+from registry.wording import format_count
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and
@@ -217,6 +218,33 @@ def _connect(store: Any, rank: int, world_size: int) -> None:
     if _heartbeat is not None:
         _heartbeat.set_stage(0, "preparing")
         _heartbeat.resume_hint = str
+
+
+def check_one_gpu_each() -> None:
+    """Check that no two processes would train on one GPU, which NCCL refuses. All must call this.
+
+    Numbers would not tell: Slurm may show each process another GPU as its first.
+
+    Raises:
+        ConfigError: in all processes, if some share a GPU.
+    """
+    if not dist.is_initialized() or "nccl" not in dist.get_backend():
+        return
+    if dist.get_world_size() == 1 or select_device().type != "cuda":
+        return
+    own = torch.cuda.get_device_properties(torch.cuda.current_device()).uuid
+    gpus: list[Any] = [None] * dist.get_world_size()
+    dist.all_gather_object(gpus, (platform.node(), str(own)))
+    if len(set(gpus)) == len(gpus):
+        return
+    node, _ = next(gpu for gpu in gpus if gpus.count(gpu) > 1)
+    on_node = [uuid for name, uuid in gpus if name == node]
+    count = len(set(on_node))
+    raise ConfigError(
+        f"{len(on_node)} processes on {node} share {format_count(count, 'GPU')}, but training "
+        f"needs one for each. Start {count} there, as with torchrun --nproc_per_node={count}, or "
+        "check CUDA_VISIBLE_DEVICES."
+    )
 
 
 def default_port(launcher: str) -> int:

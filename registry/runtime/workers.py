@@ -31,12 +31,11 @@ def count_usable_cores() -> int:
 
 def count_granted_cores() -> int:
     """Return the usable cores, or fewer if a container has a quota."""
-    quotas = [math.ceil(quota / period) for quota, period in _iter_limits("cpu.max")]
-    with contextlib.suppress(OSError, ValueError):  # version 1 of cgroups
-        quota = int((CGROUP_ROOT / "cpu/cpu.cfs_quota_us").read_bytes())
-        period = int((CGROUP_ROOT / "cpu/cpu.cfs_period_us").read_bytes())
-        if quota > 0:
-            quotas.append(math.ceil(quota / period))
+    limits = [
+        *_iter_limits("", "cpu.max"),
+        *_iter_limits("cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us"),
+    ]
+    quotas = [math.ceil(quota / period) for quota, period in limits if quota > 0]  # -1 is none
     return min([count_usable_cores(), *quotas])
 
 
@@ -44,18 +43,28 @@ def count_fitting_workers(bytes_each: int) -> int:
     """Return how many workers fit the free memory, and the limit of a container or a job."""
     import psutil
 
-    limits = [limit for (limit,) in _iter_limits("memory.max")]
-    return int(min([psutil.virtual_memory().available, *limits]) // bytes_each)
+    limits = [*_iter_limits("", "memory.max"), *_iter_limits("memory", "memory.limit_in_bytes")]
+    available = min([psutil.virtual_memory().available, *(limit for (limit,) in limits)])
+    return int(available // bytes_each)
 
 
-def _iter_limits(name: str) -> Iterator[list[int]]:
-    """Yield the numbers in a file of this process's cgroup (version 2), and of those above it."""
+def _iter_limits(controller: str, *names: str) -> Iterator[list[int]]:
+    """Yield the numbers in some files of this process's cgroup, and of each group above it.
+
+    Args:
+        controller: of version 1, which has a tree of groups for each; empty for version 2.
+        names: of the files.
+    """
     group = Path()
-    with contextlib.suppress(OSError):
-        group = Path(OWN_CGROUP.read_text(encoding="utf-8").partition("0::/")[2].strip())
+    with contextlib.suppress(OSError, ValueError):
+        for line in OWN_CGROUP.read_text(encoding="utf-8").splitlines():
+            _, controllers, path = line.split(":", 2)
+            if controller in controllers.split(","):
+                group = Path(path.lstrip("/"))
     for folder in (group, *group.parents):
+        files = [CGROUP_ROOT / controller / folder / name for name in names]
         with contextlib.suppress(OSError, ValueError):  # "max" stands for no limit
-            yield [int(word) for word in (CGROUP_ROOT / folder / name).read_bytes().split()]
+            yield [int(word) for file in files for word in file.read_bytes().split()]
 
 
 @contextlib.contextmanager

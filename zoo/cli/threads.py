@@ -24,9 +24,9 @@ AUTOMATIC_VARIABLE = "KEYPOINT_ZOO_AUTOMATIC_THREADS"
 COUNT_VARIABLES = ("OMP_NUM_THREADS", "MKL_NUM_THREADS")
 # The processes of a launcher start together, and would take each other for other programs.
 LAUNCHER_VARIABLES = ("WORLD_SIZE", "SLURM_STEP_NUM_TASKS", "OMPI_COMM_WORLD_SIZE", "PMI_SIZE")
-CGROUP_ROOT = Path("/sys/fs/cgroup")  # in a container, its own group
-# the quota and its period, in versions 2 and 1 of cgroups
-QUOTA_FILES = (("cpu.max",), ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"))
+CGROUP_ROOT, OWN_CGROUP = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
+# the files of the quota and its period, by controller; version 2 of cgroups names none
+QUOTA_FILES = {"": ("cpu.max",), "cpu": ("cpu.cfs_quota_us", "cpu.cfs_period_us")}
 # About a millisecond, which bridges the gap between two operations. A thirtieth of it made a step
 # on idle cores a quarter slower.
 SHORT_WAITS = {"GOMP_SPINCOUNT": "30000", "KMP_BLOCKTIME": "1"}
@@ -99,13 +99,27 @@ def _count_physical_cores() -> int | None:
 
 
 def _read_quota() -> int | None:
-    """Return the number of cores to which a container is limited, if it is."""
-    for names in QUOTA_FILES:
-        with suppress(OSError, ValueError):  # "max" stands for no limit, and so does -1
-            words = b" ".join((CGROUP_ROOT / name).read_bytes() for name in names).split()
-            quota, period = map(int, words)
-            return math.ceil(quota / period) if quota > 0 else None
-    return None
+    """Return the number of cores to which a container or a job is limited, if it is."""
+    counts = []
+    for controller, names in QUOTA_FILES.items():
+        for folder in _list_groups(controller):
+            with suppress(OSError, ValueError):  # "max" stands for no limit, and so does -1
+                words = b" ".join((folder / name).read_bytes() for name in names).split()
+                quota, period = map(int, words)
+                if quota > 0:
+                    counts.append(math.ceil(quota / period))
+    return min(counts, default=None)
+
+
+def _list_groups(controller: str) -> list[Path]:
+    """Return the folders of this process's cgroup and of those above it, whose limits all hold."""
+    lines = []
+    with suppress(OSError, ValueError):
+        lines = OWN_CGROUP.read_text(encoding="utf-8").splitlines()
+    rows = [line.split(":", 2) for line in lines]
+    paths = [path for _, controllers, path in rows if controller in controllers.split(",")]
+    group = Path(paths[0].lstrip("/") if paths else "")
+    return [CGROUP_ROOT / controller / folder for folder in (group, *group.parents)]
 
 
 def _measure_loads() -> list[float]:

@@ -20,7 +20,6 @@ from registry.errors import ConfigError
 from registry.findings import Finding, format_line
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
-from registry.runtime.workers import count_granted_cores
 from registry.training.job import Job
 from registry.training.trial.dry_run import dry_run
 from registry.training.trial.preflight import config_to_start
@@ -66,7 +65,7 @@ def rehearsal_config(
     size = data.get("train", {}).get("image_size") or cfg.get("image_size", 128)
     figures = {"type": "datasets/figures", "image_size": size, "figures": (1, 1)}
     new = {key: data[key] for key in ("transforms", "train_size", "views") if key in data}
-    new["workers"] = min(data.get("workers", 0), count_granted_cores() // 2)
+    new["workers"] = data.get("workers", 0)  # all of them, to show if the memory has room for them
     if data.get("train"):
         frames = {"type": "datasets/frames", "root": str(clips), "image_size": size}
         new["train"] = frames if clips else {**figures, "frames_per_clip": FRAMES_PER_CLIP}
