@@ -79,6 +79,14 @@ def pytest_unconfigure():
     ZOO_HOME.cleanup()
 
 
+@pytest.fixture(autouse=True, scope="session")
+def single_download_attempts():
+    """No test waits for a server to recover; test_download_retries.py turns the retries on."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("zoo.convert.download.RETRY_SECONDS", ())
+        yield
+
+
 @pytest.fixture(scope="module")
 def short_summaries():
     """Let runs measure 8 training images and draw 2 frames; this takes longer than a few steps."""

@@ -6,7 +6,10 @@ from threading import Thread
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Answers from ``server.files``: path -> content, or content and the length to state."""
+    """Answers from ``server.files``: path -> content, or content and the length to state.
+
+    A number is the status of an error, and a list has the answers to successive requests.
+    """
 
     def do_GET(self):
         self.server.requests.append(self.path)
@@ -16,8 +19,10 @@ class Handler(BaseHTTPRequestHandler):
             self.end_headers()
             return
         answer = self.server.files.get(self.path.removeprefix("/storage/").partition("?")[0])
-        if answer is None:
-            self.send_error(404)
+        if isinstance(answer, list):
+            answer = answer.pop(0)
+        if answer is None or isinstance(answer, int):
+            self.send_error(answer or 404)
             return
         content, length = answer if isinstance(answer, tuple) else (answer, len(answer))
         start = (

@@ -143,9 +143,8 @@ def install_official(entry: Entry) -> Path:
                 notes=terms,
             )
         except (DownloadError, ConfigError) as error:
-            message = f"{error} {NOTHING_INSTALLED}"
-            if set(entry.download) - {url}:
-                message += f" There is another way. {describe_manual_download(entry)}"
+            other_way = describe_manual_download(entry)
+            message = f"{error} {NOTHING_INSTALLED} There is another way. {other_way}"
             raise DownloadError(message) from error
         return installed.install(open_package(folder), entry.name, f"checkpoint {url}")
 

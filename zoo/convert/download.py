@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 import zlib
 from http import HTTPStatus
 from http.client import HTTPException
@@ -25,6 +26,12 @@ MAX_BYTES = 8000 * MEGABYTE  # the largest known checkpoint has 900 MB
 WEB_PAGE = re.compile(rb"(\xef\xbb\xbf)?\s*<(!doctype|!--|html|head|body|\?xml)", re.IGNORECASE)
 ZIP_MAGIC = b"PK\x03\x04"
 ZIP_ERRORS = (BadZipFile, EOFError, RuntimeError, ValueError, zlib.error)
+RETRY_SECONDS: tuple[float, ...] = (1, 4, 15)  # the pauses between attempts that get no further
+PASSING_STATUSES = (408, 429, 500, 502, 503, 504)  # the server is busy, or restarts
+
+
+class _PassingError(DownloadError):
+    """A failure that the next attempt may not have."""
 
 
 def is_url(location: str | Path) -> bool:
@@ -48,7 +55,8 @@ def download(url: str, folder: Path, *, max_bytes: int | None = None) -> Path:
         max_bytes: a larger file is refused; by default `MAX_BYTES`.
 
     Raises:
-        DownloadError: the server gives no answer, a web page, or a cut or damaged file.
+        DownloadError: the server gives no answer, a web page, or a cut or damaged file. A busy
+            server and a cut or stalled connection have then been tried several times.
         OSError: the folder cannot be written.
     """
     parts = urlsplit(url)
@@ -57,7 +65,7 @@ def download(url: str, folder: Path, *, max_bytes: int | None = None) -> Path:
     try:
         if not file.exists():
             write_line(f"downloading {public_url(url)}")
-            _fetch(url, file, max_bytes or MAX_BYTES)
+            _fetch_patiently(url, file, max_bytes or MAX_BYTES)
         for expected in parse_qs(parts.fragment).get("sha256", ()):
             if (digest := sha256(file)) != expected.lower():
                 raise DownloadError(f"its sha256 is {digest} instead of {expected}. Do not use it.")
@@ -69,9 +77,32 @@ def download(url: str, folder: Path, *, max_bytes: int | None = None) -> Path:
     return file
 
 
+def _fetch_patiently(url: str, file: Path, max_bytes: int) -> None:
+    """Repeat `_fetch` after passing failures. A long download may be cut any number of times."""
+    partial = _partial_file(file)
+    pauses, most_bytes = iter(RETRY_SECONDS), 0
+    while True:
+        try:
+            return _fetch(url, file, max_bytes)
+        except _PassingError as error:
+            size = partial.stat().st_size if partial.exists() else 0
+            if size > most_bytes:
+                pauses, most_bytes = iter(RETRY_SECONDS), size
+            pause = next(pauses, None)
+            if pause is None:
+                raise
+            reason = str(error).rpartition(". ")[0]  # without the advice
+            write_line(f"{reason}; trying again in {pause:g} s")
+            time.sleep(pause)
+
+
+def _partial_file(file: Path) -> Path:
+    return file.with_name(f"{file.name}.partial")
+
+
 def _fetch(url: str, file: Path, max_bytes: int) -> None:
     """Fetch the rest of a file, or all of it if the server has another version or no ranges."""
-    partial = file.with_name(f"{file.name}.partial")
+    partial = _partial_file(file)
     version_file = file.with_name(f"{file.name}.version")
     start = partial.stat().st_size if partial.exists() and version_file.exists() else 0
     response = _open(url, start)
@@ -117,12 +148,17 @@ def _open(url: str, start: int = 0) -> Any:
         error.close()
         if start and error.code == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
             return _open(url)
-        raise DownloadError(
-            f"the server answers {error.code} {error.reason}. Check the address in a browser."
-        ) from error
+        answer = f"the server answers {error.code} {error.reason}"
+        if error.code in PASSING_STATUSES:
+            raise _PassingError(f"{answer}. Try again later.") from error
+        raise DownloadError(f"{answer}. Check the address in a browser.") from error
     except (OSError, HTTPException, ValueError) as error:
         reason = getattr(error, "reason", error)
-        raise DownloadError(f"{reason}. Check the address and your connection.") from error
+        # not a wrong name or certificate, which waiting does not mend
+        kind = (
+            _PassingError if isinstance(reason, (ConnectionError, TimeoutError)) else DownloadError
+        )
+        raise kind(f"{reason}. Check the address and your connection.") from error
 
 
 def _receive(response: Any, file: Path, size: int, max_bytes: int) -> None:
@@ -136,26 +172,23 @@ def _receive(response: Any, file: Path, size: int, max_bytes: int) -> None:
     ):
         while chunk := _read_chunk(response):
             if not size and WEB_PAGE.match(chunk):
-                raise DownloadError(
-                    "the answer is a web page. Fetch the file with a browser. If it is a "
-                    "checkpoint, give its path to `keypoint-zoo convert`."
-                )
+                raise DownloadError("the answer is a web page. Fetch the file with a browser.")
             size += len(chunk)
             if max(size, total or 0) > max_bytes:
                 raise DownloadError(f"it has over {max_bytes // MEGABYTE} MB. Check the address.")
             out.write(chunk)
             progress.update()
     if total and size < total:
-        raise DownloadError(f"the answer was cut after {size:,} of {total:,} bytes. Try again.")
+        raise _PassingError(f"the answer was cut after {size:,} of {total:,} bytes. Try again.")
     if not size:
-        raise DownloadError("the answer is empty. Try again.")
+        raise _PassingError("the answer is empty. Try again.")
 
 
 def _read_chunk(response: Any) -> bytes:
     try:
         return bytes(response.read(MEGABYTE))
     except (OSError, HTTPException) as error:
-        raise DownloadError(f"the answer was cut ({error}). Try again.") from error
+        raise _PassingError(f"the answer was cut ({error}). Try again.") from error
 
 
 def _is_damaged_zip(file: Path) -> bool:

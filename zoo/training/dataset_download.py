@@ -25,17 +25,22 @@ MAX_BYTES = 200_000 * MEGABYTE  # of an archive, and of its content
 
 
 class Archive(NamedTuple):
-    """A dataset that its authors offer as one ``.tar.gz``, whose root has these ``folders``."""
+    """A dataset in one ``.tar.gz``, whose root has these ``folders``.
+
+    Its ``page`` is where the authors say how to get it, even after ``url`` has ceased to answer.
+    """
 
     title: str
     url: str
     terms: str
     folders: tuple[str, ...]
+    page: str
 
 
 ARCHIVES = {
     "datasets/simple_h36m": Archive(
         title="Simplified Human3.6M",
+        # from the README of KeypointGAN; the dataset's authors offer a folder on Google Drive
         url="http://fy.z-yt.net/files.ytzhang.net/lmdis-rep/release-v1/human3.6m/human_images.tar.gz",
         terms="Zhang et al. (2018) made it from Human3.6M, whose licence applies: academic use "
         "only. Read that at vision.imar.ro/human3.6m.",
@@ -44,6 +49,7 @@ ARCHIVES = {
             for subject in (1, 5, 6, 7, 8, 9, 11)
             for kind in ("WithBackground", "BackgroudMask", "Landmarks")
         ),
+        page="https://github.com/YutingZhang/lmdis-rep",
     ),
 }
 
@@ -116,7 +122,10 @@ def _run_and_share(work: Callable[[], None], is_own_turn: bool) -> None:
 
 
 def _ask_consent(archive: Archive, root: Path, has_consent: bool) -> None:
-    offer = f"{archive.title} is not in '{root}'. {archive.terms} Its archive is {archive.url}"
+    offer = (
+        f"{archive.title} is not in '{root}'. {archive.terms} Its authors' page is {archive.page}, "
+        f"and the download is from {archive.url}"
+    )
     is_terminal = all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stderr))
     if has_consent or is_terminal:
         write_line(offer)
@@ -148,14 +157,19 @@ def _fetch(archive: Archive, root: Path) -> None:
             if _is_vacant(root):
                 _download_and_unpack(archive, root)
     except DownloadError as error:
-        raise DownloadError(f"{error} Or unpack the archive to '{root}' yourself.") from error
+        raise DownloadError(f"{error} {_describe_other_source(archive, root)}") from error
     except OSError as error:
         if error.errno is None or error.errno not in ADVICE_BY_ERRNO:
             raise
         raise WriteError(
             f"cannot write {archive.title} to '{root}': {os.strerror(error.errno)}. "
             f"{ADVICE_BY_ERRNO[error.errno]} What has arrived is kept in '{_staging_folder(root)}'."
+            f" {_describe_other_source(archive, root)}"
         ) from error
+
+
+def _describe_other_source(archive: Archive, root: Path) -> str:
+    return f"Or get it from its authors at {archive.page} and unpack it to '{root}' yourself."
 
 
 def _staging_folder(root: Path) -> Path:
@@ -179,8 +193,8 @@ def _download_and_unpack(archive: Archive, root: Path) -> None:
     except IntegrityError as error:
         shutil.rmtree(staging, ignore_errors=True)
         raise IntegrityError(
-            f"cannot use {archive.url}: {error}. Nothing was kept. Try again, or unpack another "
-            f"copy to '{root}'."
+            f"cannot use {archive.url}: {error}. Nothing was kept. Try again. "
+            f"{_describe_other_source(archive, root)}"
         ) from error
     finally:
         shutil.rmtree(unpacked, ignore_errors=True)
