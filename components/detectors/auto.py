@@ -13,6 +13,7 @@ from components.data.motion.foreground import MIN_CONTRAST, color_difference, ed
 from components.data.motion.medians import median_image
 from components.data.subjects.find import finder_name
 from components.data.subjects.footage import Footage
+from components.data.subjects.network_use import announce_network
 from components.detectors.features import Features
 from components.detectors.motion import NOTHING_MOVES, Motion
 from registry.errors import ConfigError
@@ -104,6 +105,8 @@ class Auto:
 
 
 def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
+    if type(finder) is not Motion:  # any other may load one
+        announce_network()
     found = finder.find(footage)
     return replace(found, finder=found.finder or finder_name(finder))
 

@@ -29,7 +29,7 @@ class Sam2(Features):
     Args:
         name, weights, layers, interval: as for ``detectors/features``.
         segmenter: ``hf:OWNER/REPO[@REVISION]`` or a folder, of a SAM 2 in transformers' format.
-        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU and 512 on a CPU.
+        input_size: side of SAM 2's input, a multiple of 32; 1024 with CUDA, and otherwise 512.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects

@@ -16,6 +16,7 @@ from components.data.subjects.find import BOX_HINT, POINTING_HINT, find_selected
 from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import MAX_DENSE_KEYFRAMES, Keyframe, read_keyframes
+from components.data.subjects.network_use import announce_network
 from components.data.subjects.shot_search import ShotSearch
 from components.data.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
 from components.data.subjects.tracks import (
@@ -68,9 +69,9 @@ class Tracked:
         classes: those of the detector that can be subjects.
         interval: seconds between keyframes.
         max_interval: the same in a recording that would have more than 200.
-        input_size: side of SAM 2's input, a multiple of 32; 1024 on a GPU. On a CPU it is 448. A
-            recording so long that it gets ``max_interval`` is followed in bfloat16, or at 384 if
-            the CPU is slow at that.
+        input_size: side of SAM 2's input, a multiple of 32; by default 448. A recording so long
+            that it gets ``max_interval`` is followed in bfloat16, or at 384 if the device is slow
+            at that.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects
@@ -116,6 +117,7 @@ class Tracked:
         static = None if selection.labels else self._label_free.find_static(footage)
         if static and _needs_no_network(static, footage) and not _list_learned(footage):
             return self._find_without_labels(footage, static)
+        announce_network()
         if selection.labels and not self._has_weights:
             raise ConfigError(
                 "a class needs DETR and SAM 2, which are not cached and cannot be downloaded. "

@@ -30,7 +30,7 @@ Outcome = tuple[Status, str]
 
 DISTRIBUTIONS = (
     *("torch", "torchvision", "triton", "timm", "mmengine", "numpy", "av", "huggingface-hub"),
-    *("opencv-python", "opencv-python-headless", "onnxruntime"),
+    *("transformers", "opencv-python", "opencv-python-headless", "onnxruntime"),
 )
 CONFIG, MODEL = "keypointgan_puppets", "keypointgan-puppets"  # they need no download
 # what the shipped configs and `fit` download from the Hub: repository -> revision

@@ -55,6 +55,10 @@ JSON_KEYS = ("folder", "clips", "frames", "new", "skipped")
 VIDEO_FLAGS = ("regions", "finder", "subject", "masks")
 DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", *VIDEO_FLAGS)
 FLOW_FLAGS = ("estimator", "weights", "data", "cfg_options")
+SEARCH_MEMORY_ADVICE = (
+    "Use fewer --workers, or give SAM 2 a smaller input: "
+    "--set \"finder=dict(type='detectors/student',input_size=320)\"."
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -163,6 +167,20 @@ def _explain_resuming() -> Iterator[None]:
         raise KeyboardInterrupt(message) from None
 
 
+@contextlib.contextmanager
+def _explain_memory() -> Iterator[None]:
+    """Replace the advice on a lack of memory, which is about training, by that on a search."""
+    from registry.errors import MEMORY_ADVICE, RunError, as_run_error
+
+    try:
+        yield
+    except Exception as error:
+        text = str(as_run_error(error))
+        if MEMORY_ADVICE not in text:
+            raise
+        raise RunError(text.replace(MEMORY_ADVICE, SEARCH_MEMORY_ADVICE)) from error
+
+
 def _prepare_flow(
     paths: Sequence[str], data: str | None = None, cfg_options: Sequence[str] = (), **options: Any
 ) -> CommandResult:
@@ -209,7 +227,7 @@ def _prepare_dataset(
     arguments["options"] = parse_options(set, "--set")
     status = OK
     try:
-        with _explain_resuming():
+        with _explain_resuming(), _explain_memory():
             prepared = prepare(inputs, reader=name, subject=subject, verbose=False, **arguments)
     except LabelError as error:
         prepared = error.prepared

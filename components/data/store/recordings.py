@@ -6,12 +6,14 @@ import contextlib
 import shutil
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Executor, Future
 from copy import deepcopy
 from dataclasses import dataclass, field
+from functools import cache, partial
 
 from components.data.store.encode import EncodedClip
+from components.data.subjects.network_use import ANNOUNCING_FINDERS, until_network
 from registry.findings import Finding, collect_findings, format_line
 from registry.raw import RawClip
 from registry.runtime.progress import write_line
@@ -84,30 +86,73 @@ def search_and_encode(recordings: Recordings, encode: Encoder, number: int) -> O
 def search_in_workers(
     recordings: Recordings, encode: Encoder, numbers: Sequence[int], workers: int
 ) -> Iterator[Iterator[tuple[int, Outcome]] | None]:
-    """Provide the numbers with their outcomes, in order; None if workers are of no use."""
+    """Provide the numbers with their outcomes, in order; None if workers are of no use.
+
+    With a GPU, all workers try the recordings, and a few others take those that need a network.
+    """
     workers = min(workers, len(numbers))
     finder, has_networks = recordings.describe_finder()
     device = _get_device() if has_networks and workers > 1 else None
     may_use_gpu = device != "cpu" if device else shutil.which("nvidia-smi") is not None
-    if has_networks and may_use_gpu:
-        workers = min(workers, MAX_GPU_WORKERS)
     workers = min(workers, count_fitting_workers(NETWORK_BYTES if has_networks else SEARCH_BYTES))
+    spares_gpu = has_networks and may_use_gpu and workers > MAX_GPU_WORKERS
     if workers > 1:
-        with open_pool(workers) as pool:
+        with contextlib.ExitStack() as stack:
+            pool = stack.enter_context(open_pool(workers))
             is_rebuilt = False
             with contextlib.suppress(Exception):  # a user's class may fail in any way
                 unused = deepcopy(recordings)  # without the networks that this process may load
                 is_rebuilt = pool.submit(unused.describe_finder).result()[0] == finder
             if is_rebuilt:
-
-                def submit(number: int) -> Future[Outcome]:
-                    return pool.submit(_work, unused, encode, device, number)
-
-                yield _collect_shown(map_ahead(submit, numbers, JOBS_PER_WORKER * workers))
+                ahead = JOBS_PER_WORKER * workers
+                if not spares_gpu:
+                    submit = partial(pool.submit, _work, unused, encode, device)
+                    yield _collect_shown(map_ahead(submit, numbers, ahead))
+                    return
+                tried: Iterable[tuple[int, Outcome | None]] = ((each, None) for each in numbers)
+                if finder in ANNOUNCING_FINDERS:
+                    attempt = partial(pool.submit, _work_without_networks, unused, encode)
+                    tried = map_ahead(attempt, numbers, ahead)
+                choose_pool = cache(partial(_choose_network_pool, stack, pool, workers))
+                yield _collect_shown(_finish(tried, choose_pool, unused, encode, ahead))
                 return
         message = "workers cannot rebuild the reader or its finder, so one process searches."
         write_line(Finding("undivided_search", message, "note"))
     yield None
+
+
+def _finish(
+    tried: Iterable[tuple[int, Outcome | None]],
+    choose_pool: Callable[[], tuple[Executor, str]],
+    recordings: Recordings,
+    encode: Encoder,
+    ahead: int,
+) -> Iterator[tuple[int, Outcome]]:
+    """Yield the numbers with their outcomes, after searching with networks where there is none."""
+
+    def submit(attempt: tuple[int, Outcome | None]) -> Future[Outcome]:
+        number, outcome = attempt
+        if outcome is None:
+            pool, device = choose_pool()
+            return pool.submit(_work, recordings, encode, device, number)
+        done: Future[Outcome] = Future()
+        done.set_result(outcome)
+        return done
+
+    for (number, _), outcome in map_ahead(submit, tried, ahead):
+        yield number, outcome
+
+
+def _choose_network_pool(
+    stack: contextlib.ExitStack, pool: Executor, workers: int
+) -> tuple[Executor, str]:
+    """Return the workers that may load networks, and their device: all on a CPU, few on a GPU."""
+    from registry.runtime.device import select_device  # this imports torch
+
+    device = str(select_device())  # a job may have nvidia-smi, but no GPU
+    if device == "cpu":
+        return pool, device
+    return stack.enter_context(open_pool(min(workers, MAX_GPU_WORKERS))), device
 
 
 def _get_device() -> str | None:
@@ -130,6 +175,13 @@ def _work(recordings: Recordings, encode: Encoder, device: str | None, number: i
         outcome = search_and_encode(_kept, encode, number)
     outcome.shown = shown
     return outcome
+
+
+def _work_without_networks(recordings: Recordings, encode: Encoder, number: int) -> Outcome | None:
+    """Return the outcome of a recording, or None as soon as its search needs a network."""
+    with until_network():
+        return _work(recordings, encode, None, number)
+    return None
 
 
 def use_named_device(name: str | None) -> contextlib.AbstractContextManager[object]:

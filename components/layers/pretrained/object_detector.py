@@ -18,6 +18,7 @@ from components.layers.pretrained.transformers_files import (
     to_input,
 )
 from registry.errors import ConfigError, did_you_mean
+from registry.runtime.device import select_device
 from registry.subjects import Box
 from registry.type_aliases import Array
 
@@ -58,7 +59,8 @@ class ObjectDetector:
         with loading(source, KIND):
             from transformers import DetrForObjectDetection
 
-            self.model = load_model(DetrForObjectDetection, folder)
+            model = load_model(DetrForObjectDetection, folder)
+        self.model = model.to(select_device())
         known = self.model.config.label2id
         for name in classes:
             if name not in known:

@@ -34,7 +34,7 @@ class Segmenter:
 
     Args:
         source: ``hf:OWNER/REPO[@REVISION]``, or a folder of ``save_pretrained``.
-        image_size: side of its input; by default 1024 on a GPU, and 512 on a CPU.
+        image_size: side of its input; by default 1024 with CUDA, and otherwise 512.
 
     Raises:
         ConfigError: the files are unavailable, or hold no SAM 2.
@@ -43,13 +43,15 @@ class Segmenter:
     image_size = CPU_SIZE
 
     def __init__(self, source: str, image_size: int | None = None) -> None:
-        self.image_size = image_size or choose_size(CPU_SIZE)
+        device = select_device()
+        self.image_size = image_size or (TRAINED_SIZE if device.type == "cuda" else CPU_SIZE)
         folder = fetch_model(source, KIND)
         with loading(source, KIND):
             from transformers import Sam2Config, Sam2Model
 
             config = Sam2Config.from_json_file(folder / CONFIG_FILE)
-            self.model = load_model(Sam2Model, folder, resize_config(config, self.image_size))
+            model = load_model(Sam2Model, folder, resize_config(config, self.image_size))
+        self.model = model.to(device)
 
     @torch.no_grad()
     def redraw(self, image: Array, rough: Array) -> tuple[Array, float]:
@@ -68,11 +70,6 @@ class Segmenter:
         unions = (candidates | reference).sum(axis=(1, 2)).clip(1)
         agreements = (candidates & reference).sum(axis=(1, 2)) / unions
         return candidates[agreements.argmax()], float(agreements.max())
-
-
-def choose_size(on_cpu: int) -> int:
-    """Return the side of SAM 2's input that suits the selected device."""
-    return on_cpu if select_device().type == "cpu" else TRAINED_SIZE
 
 
 def resize_config(config: Any, image_size: int) -> Any:

@@ -14,9 +14,8 @@ from torch import Tensor
 
 from components.layers.pretrained.backbone import HUB_FILENAME, parse_hub_weights
 from components.layers.pretrained.feature_stages import IMAGENET_NORMALIZATION
-from registry.errors import ConfigError, format_error
+from registry.errors import ConfigError, as_run_error, format_error
 from registry.io.downloads import MissingWeightsError, hub_file
-from registry.runtime.device import select_device
 from registry.type_aliases import Array
 
 CONFIG_FILE = "config.json"
@@ -42,7 +41,10 @@ def fetch_model(source: str, kind: str) -> Path:
 
 @contextmanager
 def loading(source: str, kind: str) -> Iterator[None]:
-    """Import and build a model of transformers quietly; any failure becomes a ConfigError."""
+    """Import and build a model of transformers quietly; a failure becomes a ConfigError.
+
+    Choose the device and move the model after this block, which would hide a warning about the GPU.
+    """
     try:
         from transformers.utils import logging
 
@@ -53,23 +55,23 @@ def loading(source: str, kind: str) -> Iterator[None]:
             yield
     except ImportError as error:
         raise ConfigError(
-            f"{kind} needs transformers 5 or later, which cannot be imported: "
-            f"{format_error(error)} Run pip install -U 'transformers>=5', or add --finder auto."
+            f"{kind} needs transformers 5.1 or later, which cannot be imported: "
+            f"{format_error(error)} Run pip install -U 'transformers>=5.1', or add --finder auto."
         ) from error
-    except MemoryError:
-        raise
     except Exception as error:  # of the library's checks of a config, or of safetensors
+        if as_run_error(error):  # the machine's fault, not the file's
+            raise
         raise ConfigError(f"'{source}' holds no {kind}: {format_error(error)}") from error
 
 
 def load_model(cls: Any, folder: Path, config: Any = None) -> Any:
-    """Return a model in evaluation mode on the selected device; raise if it lacks any weights."""
+    """Return a model in evaluation mode on the CPU; raise if it lacks any weights."""
     model, report = cls.from_pretrained(
         folder, config=config, dtype=torch.float32, local_files_only=True, output_loading_info=True
     )
     if missing := sorted(report["missing_keys"]):
         raise ValueError(f"it lacks '{missing[0]}'.")
-    return model.eval().to(select_device())
+    return model.eval()
 
 
 def to_input(image: Array, size: tuple[int, int], device: torch.device) -> Tensor:

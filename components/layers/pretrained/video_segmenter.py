@@ -12,7 +12,7 @@ from typing import Any
 
 import torch
 
-from components.layers.pretrained.segmenter import KIND, choose_size, resize_config
+from components.layers.pretrained.segmenter import KIND, resize_config
 from components.layers.pretrained.transformers_files import (
     CONFIG_FILE,
     fetch_model,
@@ -24,12 +24,14 @@ from registry.runtime.device import select_device
 from registry.runtime.precision import BFLOAT16, list_precisions
 from registry.type_aliases import Array
 
-CPU_SIZE = 448  # pixels; the windows of its attention divide this without padding
-FAST_CPU_SIZE = 384  # takes a third less time, for one point of IoU
+# Every device gets the settings whose accuracy was measured. The trained ones, 1024 pixels and
+# seven memories, are 13 times the work.
+SIZE = 448  # pixels; the windows of its attention divide this without padding
+FAST_SIZE = 384  # takes a third less time, for one point of IoU
 # Tokens along a window of attention in each stage. The trained ones would pad this size to 448.
 TRAINED_WINDOWS = [8, 4, 14, 7]
 FAST_WINDOWS = [8, 4, 12, 6]
-CPU_MEMORIES = 3  # of 7: the prompted image, and the last two
+NUM_MEMORIES = 3  # of 7: the prompted image, and the last two
 POINT_LABEL = 1
 CORNER_LABELS = (2, 3)
 OBJECT = 0
@@ -40,17 +42,17 @@ class VideoSegmenter:
 
     Args:
         source: ``hf:OWNER/REPO[@REVISION]``, or a folder of ``save_pretrained``.
-        image_size: side S of its input; by default 1024 on a GPU, and 448 on a CPU.
-        fast: compute in bfloat16 if the device is fast at it, or else make that side 384 on a CPU.
+        image_size: side S of its input; by default 448.
+        fast: compute in bfloat16 if the device is fast at it, or else make that side 384.
 
     Raises:
         ConfigError: the files are unavailable, or hold no SAM 2.
     """
 
     def __init__(self, source: str, image_size: int | None = None, fast: bool = False) -> None:
-        self._autocasts = fast and BFLOAT16 in list_precisions(select_device())
-        cpu_size = FAST_CPU_SIZE if fast and not self._autocasts else CPU_SIZE
-        self.image_size = image_size or choose_size(cpu_size)
+        device = select_device()
+        self._autocasts = fast and BFLOAT16 in list_precisions(device)
+        self.image_size = image_size or (FAST_SIZE if fast and not self._autocasts else SIZE)
         folder = fetch_model(source, KIND)
         with loading(source, KIND):
             from transformers import Sam2VideoConfig, Sam2VideoModel
@@ -58,11 +60,11 @@ class VideoSegmenter:
             config = Sam2VideoConfig.from_json_file(folder / CONFIG_FILE)
             backbone = config.vision_config.backbone_config
             windows = list(backbone.window_size_per_stage)
-            if self.image_size == FAST_CPU_SIZE and windows == TRAINED_WINDOWS:
+            if self.image_size == FAST_SIZE and windows == TRAINED_WINDOWS:
                 backbone.window_size_per_stage = FAST_WINDOWS
-            self.model = load_model(Sam2VideoModel, folder, resize_config(config, self.image_size))
-        if self.model.device.type == "cpu":
-            self.model.num_maskmem = min(CPU_MEMORIES, self.model.num_maskmem)
+            model = load_model(Sam2VideoModel, folder, resize_config(config, self.image_size))
+        self.model = model.to(device)
+        self.model.num_maskmem = min(NUM_MEMORIES, self.model.num_maskmem)
         _cache_position_embeddings(self.model.vision_encoder)
         self._session: Any = None
 
