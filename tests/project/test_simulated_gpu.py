@@ -6,6 +6,7 @@ Functions that take ``patch`` run in the simulation's process.
 import io
 import json
 import math
+import runpy
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -15,6 +16,7 @@ from unittest.mock import Mock
 import numpy as np
 import pytest
 import torch
+from PIL import Image
 
 import zoo
 from components.data.media.video_writer import write_video
@@ -31,7 +33,7 @@ from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
 from tests.components.data.subjects.test_tracked import install_stand_ins
-from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
+from tests.project.test_configs import QUICK, data, nodes, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.runs import CONFIG, SHORTEST, read_losses, write_config
@@ -41,7 +43,8 @@ from tests.support.tiny import flow, students
 from tests.support.tiny.discovery import BACKBONE, write_photographs
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk
-from tests.zoo.fewshot import test_detection, test_fit
+from tests.zoo.distillation import test_standalone
+from tests.zoo.fewshot import test_detection, test_fit, test_student_recipe
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
 
@@ -447,6 +450,76 @@ def test_a_finder_teaches_a_student_which_distill_adapts(gpus, tmp_path):
     )
     words = ["distill", "teacher", "data/video", "--standalone"]
     on_second_gpu(gpus, tmp_path, *words, "--cfg-options", "train.iterations=1")
+
+
+@pytest.fixture(scope="module")
+def masked_walk(tmp_path_factory):
+    """A folder with ``clip.mp4``, its ``set`` with masks, and ``labels.csv``."""
+    folder = tmp_path_factory.mktemp("masked_walk")
+    test_standalone.prepare(folder, students.draw(test_standalone.walk, 12))
+    test_student_recipe.write_labels(folder / "labels.csv", (0, 5, 10))
+    return folder
+
+
+STUDENTS = {
+    "train discovery_student --data set --work-dir": test_standalone.DISCOVERY,
+    "fit set --labels labels.csv --config named_student --out": {
+        **test_student_recipe.TINY,
+        "train.iterations": 2,
+    },
+}
+
+
+@pytest.mark.parametrize("line", STUDENTS, ids=["discovery_student", "named_student"])
+def test_a_student_trains_and_predicts(gpus, masked_walk, tmp_path, line):
+    options = [f"{key}={value}" for key, value in STUDENTS[line].items()]
+    on_second_gpu(gpus, masked_walk, *line.split(), tmp_path / "run", "--cfg-options", *options)
+    words = ["predict", tmp_path / "run", "clip.mp4", "--masks", "--out", tmp_path / "out"]
+    on_second_gpu(gpus, masked_walk, *words)
+    assert list(tmp_path.glob("out/*.csv"))
+
+
+# Bundled models of people: their commands, and the configs that train them
+PEOPLE_COMMANDS = [
+    "predict factorized-people person.mp4 --masks --out OUT",
+    "swap factorized-people person.png other.png --out OUT.png",
+    "edit factorized-people person.png --move left_wrist:15,-35 --layer all --out OUT.png",
+    "animate factorized-people person.png person.mp4 --out OUT.mp4",
+]
+PEOPLE_CONFIGS = ["factorized_people", "factorized_people_clips"]
+
+
+@pytest.fixture(scope="module")
+def people(tmp_path_factory):
+    """A folder with generated people: ``person.png``, ``other.png`` and ``person.mp4``."""
+    folder = tmp_path_factory.mktemp("people")
+    draw_person = runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))["draw_person"]
+    clip = draw_person(3, 160)[[0, 12]]
+    write_video(folder / "person.mp4", list(clip), 10)
+    Image.fromarray(clip[1]).save(folder / "other.png")
+    Image.fromarray(draw_person(0, 160, 1)[0]).save(folder / "person.png")
+    return folder
+
+
+@pytest.mark.parametrize("line", PEOPLE_COMMANDS, ids=lambda line: "-".join(line.split()[:2]))
+def test_commands_of_the_models_of_people(gpus, people, tmp_path, line):
+    on_second_gpu(gpus, people, *line.replace("OUT", str(tmp_path / "out")).split())
+    assert list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("amp", sweep([True, False], slow=[True]))
+@pytest.mark.parametrize("name", PEOPLE_CONFIGS)
+def test_a_training_step_of_the_models_of_people(gpus, data, masked_walk, tmp_path, name, amp):  # noqa: F811
+    folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
+    for _, node in nodes(cfg):
+        if node.get("root") == "data/video":
+            node["root"] = str(masked_walk / "set")
+        if node["type"] == "datasets/figures":
+            node["poses"] = None
+        if node["type"] == "encoders/body_parts":
+            node["features"] = 128  # of the two layers of the tiny backbone
+    record = gpus.run(waits_in_second_step, folder, cfg, tmp_path, "cuda:1", gpus=2)
+    assert list(record.operations) == [1]  # it may wait, since it reads the joints on the host
 
 
 def export_from_gpu(patch, file):
