@@ -15,6 +15,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -24,9 +25,10 @@ from registry.config.sections import parse_section
 from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
 from registry.evaluation.last_frame import can_score
-from registry.evaluation.shares import FIT_TALLIES, TALLIES, Share
+from registry.evaluation.shares import FIT_TALLIES, TALLIES, Share, is_divisible
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
+from registry.runtime.work_sharing import Mapper, map_local
 from registry.typecheck import is_shipped
 
 if TYPE_CHECKING:
@@ -58,6 +60,7 @@ def score_predictors(
     device: torch.device,
     guesses: Metrics | None = None,
     observers: Sequence[Any] = (),
+    mapper: Mapper = map_local,
     together: bool = False,
 ) -> dict[str, Metrics]:
     """Score several predictors in one pass over a split, after one over ``data.fit`` if needed.
@@ -72,6 +75,7 @@ def score_predictors(
         guesses: filled with copies of the metrics that have scored the metric's own guess.
         observers: baselines and other objects whose ``fit`` and ``update`` get all batches;
             ``data.fit`` is read only if a metric or one of them with ``predict`` needs it.
+        mapper: runs the predictors on the batches of this process.
         together: all processes make this call; only the results of the first are complete.
 
     Returns:
@@ -97,10 +101,30 @@ def score_predictors(
         with torch.no_grad():
             return {key: predict(batch) for key, predict in predictors.items()}
 
+    def predict_for_fit(batch: Batch) -> dict[str, Any]:
+        return _predict_landmarks(predict_all, batch) if metrics_need_fit else {}
+
+    def iter_results(
+        dataset: str, limit: int | None, predict: Callable[[Batch], Any], fed: Metrics
+    ) -> Iterator[tuple[Batch, dict[str, Any], list[str]]]:
+        """Yield each batch with its outputs, and the metrics to which this process shows it."""
+        indices = evenly_spaced(len(datasets(dataset)), limit)
+        own = share.select(math.ceil(len(indices) / settings.batch_size))
+        if not share.is_first:
+            indices = indices[own.start * settings.batch_size : own.stop * settings.batch_size]
+        batches = _iter_split(dataset, datasets, cfg, indices, device, share.is_first)
+        undivided = [name for name, metric in fed.items() if not is_divisible(metric)]
+        names = [name for name in fed if share.is_first or name not in undivided]
+        for batch, results in mapper(predict, islice(batches, len(own))):
+            yield batch, results, names
+        for batch in batches:  # those of the others, in the first process
+            yield batch, predict(batch) if undivided else {}, undivided
+
     def fit() -> None:
-        for batch, is_own in _iter_split("fit", datasets, cfg, settings.fit_items, device, share):
-            names = [name for name, m in metrics.items() if m.fits and share.takes(m, is_own)]
-            results = _predict_landmarks(predict_all, batch) if names else {}
+        fitted = {name: metric for name, metric in metrics.items() if metric.fits}
+        for batch, results, names in iter_results(
+            "fit", settings.fit_items, predict_for_fit, fitted
+        ):
             for observer in own_observers:
                 observer.fit(batch)
             for key, outputs in results.items():
@@ -108,9 +132,7 @@ def score_predictors(
                     copies[key][name].fit(outputs, replace(batch, source=None))
 
     def update() -> None:
-        for batch, is_own in _iter_split(split, datasets, cfg, settings.max_items, device, share):
-            names = [name for name, m in metrics.items() if share.takes(m, is_own)]
-            results = predict_all(batch) if is_own or names else {}
+        for batch, results, names in iter_results(split, settings.max_items, predict_all, metrics):
             for observer in own_observers:
                 observer.update(batch)
             views = {name: m.view(batch) for name, m in reference_metrics.items() if name in names}
@@ -169,25 +191,21 @@ def _iter_split(
     name: str,
     datasets: LazyDatasets,
     cfg: Mapping[str, Any],
-    limit: int | None,
+    indices: Sequence[int],
     device: torch.device,
-    share: Share,
-) -> Iterator[tuple[Batch, bool]]:
-    """Yield the batches of a dataset that this process reads, and whether each is of its share."""
+    shows_progress: bool,
+) -> Iterator[Batch]:
+    """Yield some items of a dataset in batches."""
     dataset, workers = datasets(name), parse_section(cfg, "data").workers
     batch_size = parse_section(cfg, "evaluate").batch_size
-    indices = evenly_spaced(len(dataset), limit)
-    own = share.select(math.ceil(len(indices) / batch_size))
-    if not share.is_first:
-        indices = indices[own.start * batch_size : own.stop * batch_size]
-    bar = progress_bar(len(indices), f"evaluating on data.{name}") if share.is_first else None
+    bar = progress_bar(len(indices), f"evaluating on data.{name}") if shows_progress else None
     with nullcontext() if bar is None else bar as progress:
         batches = iter_batches(dataset, indices, batch_size, workers)
         for count, arrays in enumerate(batches, 1):
             # The small results that are kept lie between freed images, whose gaps would add up.
             if count % RELEASE_EVERY == 0:
                 release_freed_memory()
-            yield to_batch(arrays, device), count <= len(own)
+            yield to_batch(arrays, device)
             if progress is not None:
                 progress.update(len(next(iter(arrays.values()))))
 

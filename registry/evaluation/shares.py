@@ -50,10 +50,6 @@ class Share:
         stop = math.ceil(num_batches * (self.rank + 1) / self.world_size)
         return range(start, stop)
 
-    def takes(self, metric: Any, is_own_batch: bool) -> bool:
-        """Return whether this process shows a batch to a metric."""
-        return is_own_batch if is_divisible(metric) else self.is_first
-
     def run_and_join(
         self, work: Callable[[], None], metrics: Mapping[Any, Any], tallies: str
     ) -> None:
