@@ -11,7 +11,7 @@ import numpy as np
 from components.data.motion.crop_notes import without_features_hint
 from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
 from components.data.motion.medians import median_image
-from components.data.subjects.find import finder_name
+from components.data.subjects.find import MOTION_FINDER, finder_name
 from components.data.subjects.footage import Footage
 from components.data.subjects.network_use import announce_network
 from components.detectors.features import Features
@@ -105,7 +105,7 @@ class Auto:
 
 
 def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
-    if type(finder) is not Motion:  # any other may load one
+    if finder_name(finder) != MOTION_FINDER:  # any other may load one
         announce_network()
     found = finder.find(footage)
     return replace(found, finder=found.finder or finder_name(finder))

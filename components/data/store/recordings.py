@@ -11,6 +11,7 @@ from concurrent.futures import Executor, Future
 from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import cache, partial
+from typing import Any
 
 from components.data.store.encode import EncodedClip
 from components.data.subjects.network_use import ANNOUNCING_FINDERS, until_network
@@ -106,19 +107,25 @@ def search_in_workers(
             if is_rebuilt:
                 ahead = JOBS_PER_WORKER * workers
                 if not spares_gpu:
-                    submit = partial(pool.submit, _work, unused, encode, device)
-                    yield _collect_shown(map_ahead(submit, numbers, ahead))
+                    work = partial(_work, unused, encode, device)
+                    yield _collect_shown(_map_in(pool, work, numbers, ahead))
                     return
                 tried: Iterable[tuple[int, Outcome | None]] = ((each, None) for each in numbers)
                 if finder in ANNOUNCING_FINDERS:
-                    attempt = partial(pool.submit, _work_without_networks, unused, encode)
-                    tried = map_ahead(attempt, numbers, ahead)
+                    attempt = partial(_work_without_networks, unused, encode)
+                    tried = _map_in(pool, attempt, numbers, ahead)
                 choose_pool = cache(partial(_choose_network_pool, stack, pool, workers))
                 yield _collect_shown(_finish(tried, choose_pool, unused, encode, ahead))
                 return
         message = "workers cannot rebuild the reader or its finder, so one process searches."
         write_line(Finding("undivided_search", message, "note"))
     yield None
+
+
+def _map_in(
+    pool: Executor, work: Callable[[int], Any], numbers: Sequence[int], ahead: int
+) -> Iterator[tuple[int, Any]]:
+    return map_ahead(lambda number: pool.submit(work, number), numbers, ahead)
 
 
 def _finish(
