@@ -36,11 +36,12 @@ LATER_COMPONENTS = frozenset(
     pipelines/pose_discovery decoders/part_colors encoders/part_colors losses/landmark_templates
     losses/mask_likelihood rasterizers/part_masks transforms/flow_mask transforms/recolor
     datasets/subject_examples datasets/subject_views detectors/student losses/subject
-    pipelines/student
+    pipelines/student datasets/body_parts decoders/cutouts encoders/body_parts losses/body_parts
+    motions/body_parts pipelines/articulated
     """.split()  # noqa: SIM905
 )
-# Optional attributes that roles have gained after 0.5.0. Users' classes get no default for them,
-# as it would hide a submodule of that name, so read them with getattr and a default.
+# Optional attributes that roles have gained after 0.5.0. A user's class may have a submodule of
+# such a name, so it gets a LaterDefault. Check the type of what you read.
 LATER_DEFAULTS = frozenset({"differentiable", "hole", "in_precision", "prepare"})
 
 # Arguments of a registered name, or keys of the section "data", "train" or "evaluate".
