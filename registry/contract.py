@@ -22,6 +22,7 @@ from torch import Tensor
 
 from registry._compat.signatures import accepts_old_names
 from registry.pickles import opens_old_pickles
+from registry.plain_types import register_with_torch
 
 T = TypeVar("T")
 FROM_DATASET = "the dataset (data.train, data.test)"
@@ -678,6 +679,7 @@ class Outputs:
 
 for _class in (Landmarks, Encoding, Appearance, Layers, Motion, Outputs):  # so that parts export
     torch.export.register_dataclass(_class, serialized_type_name=f"{__name__}.{_class.__name__}")
+register_with_torch()  # some of these classes are defined before torch is imported
 
 
 def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:

@@ -12,10 +12,10 @@ import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from functools import partial
-from typing import Any, Literal, cast
+from typing import Any, Literal, SupportsIndex, cast
 
 from registry.advice import reword
+from registry.plain_types import CHECKPOINT_PROTOCOL, stored_as_plain
 
 Severity = Literal["info", "note", "warning", "error"]
 
@@ -25,10 +25,11 @@ INNER_PACKAGES = frozenset({"registry", "components", "zoo", "torch", "contextli
 _collected: ContextVar[list[Finding] | None] = ContextVar("collected", default=None)
 
 
+@stored_as_plain
 class Finding(str):
     """The result of a check. As a string, it is its message, so it fits any list of notes.
 
-    Store `to_dict` or ``str(finding)``: safe YAML and checkpoints refuse a subclass of ``str``.
+    JSON and YAML store only the message, and `to_dict` gives them the rest.
 
     Args:
         code: names the kind of finding in ``snake_case``, and stays the same across releases.
@@ -54,8 +55,12 @@ class Finding(str):
         vars(finding).update(code=code, template=template, severity=severity, values=values)
         return finding
 
-    def __reduce__(self) -> Any:
-        return partial(Finding, **self.values), (self.code, self.template, self.severity)
+    def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
+        state = dict(vars(self))
+        if int(protocol) <= CHECKPOINT_PROTOCOL:  # torch.load refuses a path or an array
+            state["values"] = self.to_dict()["values"]
+        literal = self.replace("{", "{{").replace("}", "}}")
+        return Finding, (self.code, literal), state
 
     @property
     def line(self) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 from registry._compat import tables
 from registry.errors import ConfigError
 from registry.findings import Finding, warn
+from registry.plain_types import stored_as_plain
 
 Groups = Sequence[tuple[str, int]]
 
@@ -19,6 +20,7 @@ SECTIONS = ("data", "train", "evaluate")
 MIN_HOLISTIC_LANDMARKS = 75  # the body and both hands
 
 
+@stored_as_plain
 class AliasedDict(dict[str, Any]):
     """A dict whose items can also be read under other keys, which are not listed.
 
@@ -30,6 +32,9 @@ class AliasedDict(dict[str, Any]):
     def __init__(self, items: Any = (), aliases: Mapping[str, str] | None = None) -> None:
         super().__init__(items)
         self._aliases = dict(aliases or {})
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return AliasedDict, (dict(self), self._aliases)
 
     def __missing__(self, key: str) -> Any:
         if key not in self._aliases:

@@ -12,6 +12,7 @@ from registry._compat import former_recipe, tables
 from registry._compat.built_in_bases import built_in_names
 from registry._compat.configs import translate_config, with_stored_losses
 from registry._compat.corrected_recipes import config_for_weights, without_corrections
+from registry._compat.ignored_variables import without_ignored_variables
 from registry._compat.old_records import read_inferences
 from registry._compat.stored_sizes import find_arguments, with_stored_sizes
 from registry._compat.stored_skeleton import with_stored_skeleton
@@ -30,6 +31,10 @@ IGNORED = "{key}: this run began when that key had no effect, and goes on withou
 EARLIER_VERSION = "this run began with an earlier version of its config, and keeps those settings"
 # Each takes the command's config and the run's, and returns the first unless it has changed it.
 MESSAGES: dict[Callable[[Config, Config], Config], str] = {
+    without_ignored_variables: (  # first, since the others return configs without their file
+        "this run began when a variable that is changed after load_config had no effect, and "
+        "keeps its settings; for the changed ones, train in a new folder"
+    ),
     with_stored_skeleton: (
         "data.prior: this run began with other names, sides or limbs, and keeps them"
     ),
@@ -73,6 +78,11 @@ def config_to_resume(cfg: Config, state: Config, is_current: bool) -> tuple[Conf
         cfg = {key: value for key, value in cfg.items() if key not in ignored}
     cfg, notes = as_stored(cfg, stored, is_current)
     return cfg, [*(Finding("earlier_settings", IGNORED, "info", key=k) for k in ignored), *notes]
+
+
+def config_of_trained(cfg: Config, stored: Config) -> dict[str, Any]:
+    """Return the config that a user names for finished weights, as it was in their training."""
+    return deepcopy(dict(as_stored(cfg, stored, is_current=False)[0]))
 
 
 def with_trained_arguments(cfg: Config, key: str, trained: Any) -> Config:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
+from functools import partial
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeAlias
 
-import yaml
 from mmengine.config import Config
 
 from registry._compat.configs import AliasedDict
@@ -20,28 +20,44 @@ from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import is_readable, locate_config
 from registry.config.sections import parse_section
 from registry.findings import Finding
+from registry.plain_types import (
+    CHECKPOINT_PROTOCOL,
+    find_representers,
+    register_with_torch,
+    stored_as_plain,
+)
 from registry.type_aliases import PathLike
 
 ConfigRef: TypeAlias = PathLike | Mapping[str, Any] | Config
 _ABSENT = object()
+_CONFIG_MARK = "_is_config"  # an attribute of the OrderedDict that a checkpoint gives back
 
 
 @dataclass(frozen=True, slots=True)
 class LoadRecord:
-    """The arguments of ``load_config``, and the top-level variables that they gave."""
+    """The arguments of ``load_config``, and the top-level variables that they gave.
+
+    Attributes:
+        options: these include the variables that a program has ``edited`` since.
+        first_options: those with which the file was read at first.
+    """
 
     file: Path
     options: Mapping[str, Any]
     data: Path | None
     variables: Mapping[str, Any]
+    edited: tuple[str, ...] = ()
+    first_options: Mapping[str, Any] = field(default_factory=dict)
 
 
+@stored_as_plain
 class LoadedConfig(AliasedDict):
     """A resolved config. Its copies keep its ``record``, but no file stores that."""
 
     def __init__(self, items: Any = (), record: LoadRecord | None = None) -> None:
         super().__init__(items, VARIABLES)
         self.record = record
+        register_with_torch()
 
     def copy(self) -> LoadedConfig:
         """Return a shallow copy."""
@@ -53,12 +69,24 @@ class LoadedConfig(AliasedDict):
         return LoadedConfig(deepcopy(dict(self), memo), self.record)
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
-        # A user's checkpoint may hold the config, and torch.load refuses to call any other class.
-        return OrderedDict, (), None, None, iter(self.items())
+        if int(protocol) > CHECKPOINT_PROTOCOL:
+            return dict, (), None, None, iter(self.items())
+        # A user's checkpoint must open without this library, and torch.load refuses to call dict.
+        return OrderedDict, (), {_CONFIG_MARK: True}, None, iter(self.items())
 
 
-for _representer in (yaml.representer.SafeRepresenter, yaml.SafeDumper, yaml.Dumper):
-    _representer.add_representer(LoadedConfig, yaml.representer.SafeRepresenter.represent_dict)
+def _represent_ordered(otherwise: Any, dumper: Any, value: Mapping[str, Any]) -> Any:
+    """Write a config from a checkpoint as a dict, and any other OrderedDict as YAML would."""
+    if hasattr(value, _CONFIG_MARK):
+        return dumper.represent_dict(value)
+    by_base = filter(None, map(dumper.yaml_multi_representers.get, OrderedDict.__mro__))
+    represent = otherwise or next(by_base, type(dumper).represent_undefined)
+    return represent(dumper, value)
+
+
+for _representer in find_representers():
+    _otherwise = _representer.yaml_representers.get(OrderedDict)
+    _representer.add_representer(OrderedDict, partial(_represent_ordered, _otherwise))
 
 
 def get_load_record(ref: ConfigRef) -> LoadRecord | None:
@@ -94,7 +122,7 @@ def describe_ignored_variables(cfg: Mapping[str, Any]) -> list[Finding]:
     read = used_variables(file) if file and is_code else set()
     sections = {key: cfg[key] for key in ("model", "losses", "data") if key in cfg}
     train = parse_section(cfg, "train")
-    sections["train"] = {field.name: getattr(train, field.name) for field in fields(train)}
+    sections["train"] = {each.name: getattr(train, each.name) for each in fields(train)}
     settings = dict(walk(sections))
     notes = []
     for name, value in copy_variables(cfg).items():

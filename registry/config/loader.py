@@ -9,6 +9,7 @@ the command line changes every use of that variable.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -99,12 +100,16 @@ def load_config(
         changes = {**changes, **root_options(source, data)}
     pairs = [*changes.items(), *plain_options(options).items()]
     options = without_merge_marks(order_options(pairs))
-    record = LoadRecord(source.absolute(), {}, None, {}) if isinstance(source, Path) else None
+    record = None
+    if isinstance(source, Path):
+        record = LoadRecord(source.absolute(), {}, None, {}, first_options=options)
     given = options
     if isinstance(source, Mapping):
         record = get_load_record(source)
         if record and (variables := _find_changed_variables(source, record, options)):
             source = _with_variables(source, record, variables)
+            edited = [name for name in variables if name not in options]
+            record = replace(record, edited=(*record.edited, *edited))
             given = {**variables, **options}
             options = {key: value for key, value in options.items() if key not in variables}
         if data_file is None and (variables := select_variables(options)):
@@ -117,7 +122,8 @@ def load_config(
         return compat.with_old_variables(cfg)
     given = order_options([*record.options.items(), *given.items()])
     data_file = data_file.absolute() if data_file else record.data
-    return LoadedConfig(cfg, LoadRecord(record.file, given, data_file, copy_variables(cfg)))
+    record = replace(record, options=given, data=data_file, variables=copy_variables(cfg))
+    return LoadedConfig(cfg, record)
 
 
 def plain_options(options: Mapping[str, Any] | None) -> dict[str, Any]:

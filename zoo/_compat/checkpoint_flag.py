@@ -22,11 +22,15 @@ def as_run(config: str | Path, checkpoint: str | Path) -> Iterator[Path]:
         ConfigError: one of them does not exist, or the config cannot be read.
     """
     from registry import ConfigError, load_config  # not sooner: this imports mmengine
+    from registry._compat.stored_configs import config_of_trained
+    from registry.io.checkpoint import load
 
     checkpoint = Path(checkpoint)
     if not checkpoint.is_file():
         raise ConfigError(f"there is no checkpoint '{checkpoint}'.")
     cfg = load_config(Path(config, "config.json") if Path(config).is_dir() else config)
+    if isinstance(stored := load(checkpoint).get("config"), str):
+        cfg = config_of_trained(cfg, json.loads(stored))
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary, checkpoint.resolve().parent.name)
         folder.mkdir(exist_ok=True)

@@ -13,6 +13,7 @@ import torch
 
 from components.data.store.reader import is_prepared
 from registry._compat.corrected_recipes import config_of_model
+from registry._compat.stored_configs import config_of_trained
 from registry.config.data_override import locate_data
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.loaded import ConfigRef
@@ -113,8 +114,11 @@ def score(
         overrides = {**training_overrides, **overrides}
     frames = None if data is None or locate_data(data) else os.path.expanduser(data)
     cfg = load_config(source, overrides, data=None if frames else data)
+    architecture = get_architecture(run_cfg or _model_section(model))
+    if _find_difference(architecture, get_architecture(cfg)):
+        cfg = config_of_trained(cfg, run_cfg or cfg | _model_section(model))
     _check_same_architecture(
-        get_architecture(run_cfg or _model_section(model)),
+        architecture,
         get_architecture(cfg),
         name,
         config if config is None or isinstance(config, (str, Path)) else "the given config",
@@ -316,23 +320,25 @@ def _check_same_architecture(
     Raises:
         ConfigError: they differ; the message names the first difference.
     """
-    model_values = dict(_iter_leaves(json.loads(json.dumps(model_architecture))))
-    config_values = dict(_iter_leaves(json.loads(json.dumps(config_architecture))))
-    for key in dict.fromkeys((*model_values, *config_values)):
-        model_value, config_value = (
-            model_values.get(key, "nothing"),
-            config_values.get(key, "nothing"),
+    if difference := _find_difference(model_architecture, config_architecture):
+        key, model_value, config_value = difference
+        source = config or "its own config, with these options"
+        advice = "Leave the config out to use the model's own, or change" if config else "Change"
+        raise ConfigError(
+            f"{ref} is not the model of {source}: {key.replace('args', 'model', 1)} is "
+            f"{model_value!r} in the model and {config_value!r} in the config. {advice} that "
+            "place with --cfg-options. The config.json of its run has all its options."
         )
-        if model_value != config_value:
-            source = config or "its own config, with these options"
-            advice = (
-                "Leave the config out to use the model's own, or change" if config else "Change"
-            )
-            raise ConfigError(
-                f"{ref} is not the model of {source}: {key.replace('args', 'model', 1)} is "
-                f"{model_value!r} in the model and {config_value!r} in the config. {advice} that "
-                "place with --cfg-options. The config.json of its run has all its options."
-            )
+
+
+def _find_difference(*architectures: Mapping[str, Any]) -> tuple[str, Any, Any] | None:
+    """Return the first key in which two architectures differ, and its two values."""
+    first, second = (dict(_iter_leaves(json.loads(json.dumps(each)))) for each in architectures)
+    for key in dict.fromkeys((*first, *second)):
+        values = first.get(key, "nothing"), second.get(key, "nothing")
+        if values[0] != values[1]:
+            return key, *values
+    return None
 
 
 def _iter_leaves(node: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:

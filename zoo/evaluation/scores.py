@@ -12,6 +12,7 @@ from mmengine.config import Config
 from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.evaluation.results_table import align_columns, format_notes, format_results
+from registry.plain_types import stored_as_plain
 from registry.type_aliases import PathLike
 from zoo.errors import UsageError
 
@@ -25,6 +26,7 @@ RESULT_SUFFIXES = (".csv", ".npz", ".h5", ".slp", ".nwb")
 VALUE_FORMATS = {"": "{:.4f}", "px": "{:.2f} px"}  # by unit
 
 
+@stored_as_plain
 class Scores(list[dict[str, Any]]):
     """The rows of a ``metrics.json``, which show themselves as a table.
 

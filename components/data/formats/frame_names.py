@@ -8,10 +8,12 @@ from pathlib import Path
 from typing import overload
 
 from components.data.formats.spreadsheet import is_image_name
+from registry.plain_types import stored_as_plain
 
 MAX_LISTED_FRAMES = 5
 
 
+@stored_as_plain
 @dataclass(frozen=True)
 class FrameNames(Sequence[str]):
     """The names ``PREFIX/000000``, ``PREFIX/000001``, ... of a video's frames, made on demand."""
@@ -23,6 +25,12 @@ class FrameNames(Sequence[str]):
         if isinstance(other, FrameNames):
             return (self.prefix, self.length) == (other.prefix, other.length)
         return self[:] == other if isinstance(other, list) else NotImplemented
+
+    def __add__(self, other: list[str] | FrameNames) -> list[str]:
+        return self[:] + other[:]
+
+    def __radd__(self, other: list[str]) -> list[str]:
+        return other + self[:]
 
     def __len__(self) -> int:
         return self.length
