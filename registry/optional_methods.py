@@ -10,6 +10,7 @@ from collections.abc import Callable
 from inspect import Parameter
 from typing import Any
 
+from registry._compat.own_code import uses_own_method
 from registry.findings import Finding, show
 
 _VAGUE_TYPES = ("Any", "object", "inspect._empty")
@@ -19,6 +20,10 @@ _NAMES_OF_RUN = ("run", "context", "ctx")
 _SKIPPED = (
     "{method} is not called with the run's {expected}, as it seems to take something else. To have "
     "it called, give it the one parameter '{expected}'."
+)
+_ALSO_OWN = (
+    "{method} is called with the run's {expected}, although its class calls it too. If the method "
+    "has another purpose, rename it. Otherwise, annotate its parameter as {annotation}."
 )
 _FAILED = (
     "{method} was called with the run's {expected} and failed ({error}), so the run goes on "
@@ -79,20 +84,28 @@ def call_optional(
     if not _expects(parameter, argument, is_named, name in _EVERYDAY_NAMES):
         show(Finding("method_skipped", _SKIPPED, method=call, expected=parameter_name))
         return None
+    # 0.8.0 left such a method to its class
+    may_be_helper = not _is_declared(parameter, argument) and uses_own_method(type(part), name)
+    if may_be_helper:
+        values = {"method": call, "expected": parameter_name, "annotation": type(argument).__name__}
+        show(Finding("method_also_own", _ALSO_OWN, "warning", **values))
     try:
         return method(argument)
-    except tolerated as error:
-        if is_named:
+    except Exception as error:
+        if not may_be_helper and (is_named or not isinstance(error, tolerated)):
             raise
         show(Finding("method_failed", _FAILED, method=call, expected=parameter_name, error=error))
         return None
 
 
+def _is_declared(parameter: Parameter, argument: object) -> bool:
+    return any(cls.__name__ in str(parameter.annotation) for cls in type(argument).__mro__[:-1])
+
+
 def _expects(parameter: Parameter, argument: object, is_named: bool, needs_name: bool) -> bool:
-    annotation = str(parameter.annotation)
-    if any(cls.__name__ in annotation for cls in type(argument).__mro__[:-1]):
+    if _is_declared(parameter, argument):
         return True
-    if not any(vague in annotation for vague in _VAGUE_TYPES):
+    if not any(vague in str(parameter.annotation) for vague in _VAGUE_TYPES):
         return False
     if parameter.default is not parameter.empty:
         return is_named and parameter.default is None

@@ -18,6 +18,7 @@ from mmengine.registry import Registry
 
 from registry import plugins
 from registry._compat.built_in_bases import is_built_in
+from registry._compat.later_members import LaterDefault
 from registry._compat.registered_classes import adapt_component
 from registry._compat.tables import COMPONENTS, LATER_COMPONENTS, LATER_DEFAULTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
@@ -160,9 +161,10 @@ class Role(Registry):  # type: ignore[misc]
         for name in names or [module.__name__]:
             adapt_component(name, module, self.get, self.name)
         for name, value in role_defaults(self.name).items():
-            is_later = name in LATER_DEFAULTS and not callable(value)
-            if not hasattr(module, name) and (is_built_in(module) or not is_later):
-                setattr(module, name, value)
+            if not hasattr(module, name):
+                is_later = name in LATER_DEFAULTS and not callable(value)
+                may_hide = is_later and not is_built_in(module)
+                setattr(module, name, LaterDefault(module, name, value) if may_hide else value)
 
     @property
     def singular(self) -> str:

@@ -59,13 +59,13 @@ def read_run(state: Mapping[str, Any], folder: Path) -> dict[str, Any]:
         describe_hardware(device, int(threads), int(processes or 1))
         for processes, device, threads in re.findall(HARDWARE_LINE, text)
     )
-    # Since 0.8.0, a counter that the user's code leaves alone has counted every step.
-    limit = state.get("iteration", 0) if FRAMING_KEY in state else float("inf")
     counts = {k: v for k, v in state["model"].items() if k.endswith(".done") and not v.ndim}
+    # Before 0.8.0, only the user's code could count. Since then, a count does not tell who did.
+    manual = [] if FRAMING_KEY in state else [key for key, count in counts.items() if count > 0]
     return {
         "inferred": read_inferences(json.loads(state.get("config", "{}"))),
         "hardware": list(dict.fromkeys(hardware)),
-        "manual_counters": [k.removesuffix(".done") for k, n in counts.items() if 0 < n < limit],
+        "manual_counters": [key.removesuffix(".done") for key in manual],
     }
 
 

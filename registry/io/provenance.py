@@ -20,6 +20,7 @@ from typing import Any
 
 from registry.errors import ConfigError
 from registry.io.atomic import write_json
+from registry.io.users_files import keep_users_files
 
 RELEASE = "0.10.0"  # the version in pyproject.toml
 RECORD_FILE = "made_from.json"
@@ -142,4 +143,10 @@ def update_record(folder: Path, **values: Any) -> None:
 
 
 def _write(folder: Path, record: Mapping[str, Any]) -> None:
-    write_json(folder / RECORD_FILE, record)
+    file = folder / RECORD_FILE
+    has_begun = (folder / "last.pth").is_file() or (
+        file.is_file() and "command" in read_record(folder)
+    )
+    if "command" in record and not has_begun:
+        keep_users_files(folder)
+    write_json(file, record)

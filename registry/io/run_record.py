@@ -10,6 +10,7 @@ from typing import Any
 
 from registry._compat import old_records
 from registry.errors import ConfigError
+from registry.findings import Finding, show
 from registry.framing import FRAMING_KEY, Framing
 from registry.io.atomic import atomic_write
 from registry.io.provenance import RELEASE
@@ -17,6 +18,8 @@ from registry.typecheck import check_arguments
 
 RECORD_KEY = "record"  # of a checkpoint
 RECORD_FILE = "record.json"
+OWN_KEYS = {"release", "inferred", "manual_counters"}  # by which that file is known to be ours
+KEPT = "{file} is yours, and is left as it is. The record of the run is in its checkpoints."
 
 
 @dataclass
@@ -55,8 +58,12 @@ class RunRecord:
         return json.dumps(asdict(self), indent=2)
 
     def save(self, folder: Path) -> None:
-        """Write ``record.json``."""
-        with atomic_write(folder / RECORD_FILE) as temporary:
+        """Write ``record.json``, unless the user has a file of that name."""
+        file = folder / RECORD_FILE
+        if file.exists() and _read_own_file(file) is None:
+            show(Finding("file_kept", KEPT, "note", file=file))
+            return
+        with atomic_write(file) as temporary:
             temporary.write_text(f"{self.to_json()}\n", encoding="utf-8")
 
 
@@ -80,11 +87,22 @@ def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:
 
 def is_current_run(folder: Path) -> bool:
     """Return `RunRecord.is_current` of the run in a folder, without loading its checkpoint."""
+    text = _read_own_file(folder / RECORD_FILE)
     try:
-        text = (folder / RECORD_FILE).read_text(encoding="utf-8")
-        return read_run_record({RECORD_KEY: text}, folder).is_current
-    except (OSError, ValueError):  # earlier releases wrote no such file
+        return text is not None and read_run_record({RECORD_KEY: text}, folder).is_current
+    except ConfigError:
         return False
+
+
+def _read_own_file(file: Path) -> str | None:
+    """Return the text of a ``record.json``; None if it is missing, or a user has written in it."""
+    try:
+        text = file.read_text(encoding="utf-8")
+        stored = json.loads(text)
+    except (OSError, ValueError, RecursionError):
+        return None
+    keys = {each.name for each in fields(RunRecord)}
+    return text if isinstance(stored, dict) and OWN_KEYS <= stored.keys() <= keys else None
 
 
 def read_framing(

@@ -7,7 +7,9 @@ is enough to have the methods, with the same argument names in the same order. E
 defaults, and those of a network's ``forward`` may have other names.
 
 Attributes and methods that have a default here are optional. Registering a class adds those that it
-lacks, so callers can rely on them. For shapes and fields see :mod:`registry.contract`.
+lacks, so callers can rely on them. The class's own methods do not see the defaults of
+``differentiable``, ``hole``, ``in_precision`` and a dataset's ``prepare``, and may use these names
+for other things. For shapes and fields see :mod:`registry.contract`.
 """
 
 from registry.protocols.data import (

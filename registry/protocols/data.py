@@ -56,7 +56,7 @@ class ImageDataset(Dataset, Protocol):
         prepare: optional method of ``data.train``, called once before the first step with the
             :class:`registry.data.loader.RunCache`, for what takes long to compute. Name its
             parameter ``cache``, or annotate it; a method that seems to take something else is
-            skipped with a warning.
+            skipped with a warning. Annotate it if your class calls the method too.
     """
 
     random_target: bool = False

@@ -33,7 +33,8 @@ class StepCounter(nn.Module):
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         self._notice_changes()
-        if not self.training or self._is_manual or is_shipped(type(self)):  # ours count manually
+        is_manual = self._is_manual or is_shipped(type(self))  # ours count manually
+        if not self.training or is_manual or self.done.is_meta:
             return super().__call__(*args, **kwargs)
         count = self.done
         self._last_count = int(count)
@@ -57,7 +58,7 @@ class StepCounter(nn.Module):
             self._notice_changes(is_addition=is_in_place)
 
     def _notice_changes(self, is_addition: bool = False) -> None:
-        if self._last_count is None or self._is_manual:
+        if self._last_count is None or self._is_manual or self.done.is_meta:
             return
         change = int(self.done) - self._last_count
         self._last_count += change

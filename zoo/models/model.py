@@ -15,6 +15,7 @@ from PIL.Image import Image
 from torch import Tensor, nn
 
 from components.base_pipeline import predict_with_grad
+from registry._compat.built_in_bases import is_built_in
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced
@@ -95,7 +96,7 @@ class Model(nn.Module):
     task: ClassVar[str]
     frames: int
     _records_overrides: bool = False  # whether ``overrides`` is ours, and not the pipeline's
-    _takes_only_batches: ClassVar[bool] = False
+    _refusals_of_images: ClassVar[tuple[type[Exception], ...]] = ()
     _keeps_modes: bool = False
     _weights_file: Path | None = None  # that it was loaded from; None if it was only built
 
@@ -150,10 +151,10 @@ class Model(nn.Module):
                 return self._call_pipeline_forward(*args, **kwargs)
             if not isinstance(batch, IMAGE_TYPES):
                 return self._call_pipeline_forward(batch, *args, **kwargs)
-            if not self._takes_only_batches:
+            if self._refusals_of_images:
                 try:  # a user's forward may have its own use for images
                     return self._call_pipeline_forward(batch, *args, **kwargs)
-                except (AttributeError, TypeError):
+                except self._refusals_of_images:
                     pass
             return _find_points(self, batch, *args, **kwargs)
 
@@ -283,10 +284,14 @@ def _find_points(model: Model, images: Any) -> Tensor:
     return xy
 
 
-def _takes_only_batches(pipeline_class: Any) -> bool:
-    """Return whether the annotations of a pipeline's ``forward`` say that it takes a Batch."""
+def _list_refusals_of_images(pipeline_class: Any) -> tuple[type[Exception], ...]:
+    """Return the errors by which a ``forward`` refuses images; none if it need not be tried."""
     annotations = getattr(pipeline_class.forward, "__annotations__", {})
-    return next(iter(annotations.values()), None) in (Batch, "Batch")
+    if next(iter(annotations.values()), None) not in (Batch, "Batch"):
+        return AttributeError, TypeError
+    # A user's forward may keep the annotation of its base, and take images too.
+    owner = next(base for base in pipeline_class.__mro__ if "forward" in vars(base))
+    return () if is_built_in(owner) else (Exception,)
 
 
 def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:
@@ -326,7 +331,7 @@ def _model_class(pipeline_class: type) -> type[Model]:
         "pipeline_class": pipeline_class,
         "__module__": pipeline_class.__module__,
         "__doc__": pipeline_class.__doc__,
-        "_takes_only_batches": _takes_only_batches(pipeline_class),
+        "_refusals_of_images": _list_refusals_of_images(pipeline_class),
         **wrap_inference_methods(pipeline_class),
         **undeclared_members(pipeline_class),
     }

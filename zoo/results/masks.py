@@ -177,6 +177,14 @@ class Masks:
         return masks
 
 
+def is_outdated(masks: object, xy: Array) -> bool:
+    """Return whether masks are of other frames or individuals than points (T, N, K, 2).
+
+    A program that joins or cuts tracks with ``dataclasses.replace`` may not know of their masks.
+    """
+    return isinstance(masks, Masks) and masks._keys.shape != xy.shape[:2]
+
+
 def _to_image(masks: Array) -> Image.Image:
     """Return the masks (N, H, W) of one frame as one image."""
     if len(masks) == 1:

@@ -15,6 +15,7 @@ from matplotlib.figure import Figure
 
 from components.visualization.landmarks import UNSURE_SCORE, make_palette
 from registry.errors import did_you_mean
+from zoo.results.masks import is_outdated
 from zoo.results.source_frames import TracksLike, has_source, iter_images, open_source
 
 MASK_COLOUR = (30, 150, 255, 90)  # RGBA
@@ -34,7 +35,7 @@ def plot_frame(
     """See `Tracks.plot`."""
     t = _choose_frame(tracks, frame)
     ax = _plot_image(tracks, t, source, ax)
-    if tracks.masks is not None:
+    if tracks.masks is not None and not is_outdated(tracks.masks, tracks.xy):
         ax.imshow(tracks.masks[t].any(axis=0)[..., None] * np.array(MASK_COLOUR, np.uint8))
     colours = make_palette(len(tracks.names)) / 255
     for individual, (xy, confidence) in enumerate(zip(tracks.xy[t], tracks.confidence[t])):

@@ -17,17 +17,19 @@ from components.data.formats import result_formats
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, filled_to_dense, from_dense, mean_rate, to_dense
 from components.data.formats.regions import Regions
+from registry._compat.later_members import prefer_mixins
 from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, warn
 from registry.instances import PossibleIdSwitch
 from registry.pickles import opens_old_pickles
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
-from zoo.results.masks import Masks
+from zoo.results.masks import Masks, is_outdated
 from zoo.results.time_axis import put_on_time_axis
 
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
 NOT_TRACKED = "these individuals are not tracked"
+LATER_METHODS = ("plot", "plot_trajectories", "save_overlay", "save_cutout", "_repr_html_")
 
 
 @opens_old_pickles
@@ -65,7 +67,8 @@ class Tracks:
         predicted_frames: (P,) int, the numbers of the frames if only a part of the recording was
             predicted; else None. Frame ``t`` is still at ``xy[t]``, and the others are NaN.
         masks: :class:`zoo.Masks`, of which ``masks[t, n]`` is (H, W) bool; or None. See the
-            argument ``masks`` of :func:`zoo.predict`.
+            argument ``masks`` of :func:`zoo.predict`. Once ``xy`` is replaced by one of other
+            frames or individuals, the methods leave the masks out.
         source_digest: identifies the content that ``source`` had; "" if unknown. Nothing is drawn
             on files that have changed since, unless a method is given them as ``source``.
     """
@@ -88,6 +91,10 @@ class Tracks:
     predicted_frames: Array | None = None
     masks: Masks | None = None
     source_digest: str = ""
+
+    def __init_subclass__(cls, **kwargs: Any) -> None:
+        super().__init_subclass__(**kwargs)
+        prefer_mixins(cls, Tracks, *LATER_METHODS)
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -185,6 +192,11 @@ class Tracks:
             raise ValueError(
                 "these tracks have no masks. Give masks=True and crop=True to zoo.predict; a "
                 "factorized model needs only the first."
+            )
+        if is_outdated(self.masks, self.xy):
+            raise ValueError(
+                f"these tracks have other frames or individuals than their {self.masks!r}. Save "
+                "the cut-out before you join or cut them."
             )
         return save_cutout(open_source(self, source), self, Path(path))
 
@@ -298,7 +310,9 @@ class Tracks:
         """Apply a function to each field whose first axes are (T, N)."""
         fields = {"xy": self.xy, "scores": self.scores, "filled": self.filled}
         mapped: dict[str, Any] = {k: function(v) for k, v in fields.items() if v is not None}
-        if isinstance(self.masks, Masks):
+        if is_outdated(self.masks, self.xy):
+            mapped["masks"] = None
+        elif isinstance(self.masks, Masks):
             mapped["masks"] = replace(self.masks, _keys=function(self.masks._keys))
         return mapped
 
