@@ -59,9 +59,14 @@ class LoadedTensors(TorchFunctionMode):
 
     def find(self, module: nn.Module) -> list[Tensor]:
         """Return the parameters and buffers of a module that were loaded."""
-        addresses = {tensor.data_ptr() for tensor in self.tensors.values()}  # for x.data.copy_
+        loaded = set(map(_identify, self.tensors.values()))
         tensors = (*module.parameters(), *module.buffers())
-        return [t for t in tensors if not nn.parameter.is_lazy(t) and t.data_ptr() in addresses]
+        return [t for t in tensors if not nn.parameter.is_lazy(t) and _identify(t) in loaded]
+
+
+def _identify(tensor: Tensor) -> int:
+    """Return the address of a tensor's values, which ``x.data`` shares; a sparse one has none."""
+    return tensor.data_ptr() if tensor.layout == torch.strided else id(tensor)
 
 
 def init_weights(part: Any, path: str, loaded: LoadedTensors) -> None:

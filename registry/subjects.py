@@ -61,11 +61,6 @@ class Prompt:
                 raise ValueError(
                     f"the box {text!r} has a {side} of {length:g}. Give {PROMPT_FORMS}."
                 )
-        if max(values) <= 1 and any(value % 1 for value in values):
-            raise ValueError(
-                f"the subject {text!r} is in fractions of the frame, but pixels are meant. "
-                "Multiply x by the frame's width, and y by its height."
-            )
         left, top, width, height = [*values, 0.0, 0.0][:4]
         return cls((left, top, width, height), int(frame or 0))
 

@@ -155,7 +155,8 @@ def _list_versions(module: nn.Module) -> list[int]:
             tensors += attributes["_parameters"].values()
             tensors += attributes["_buffers"].values()
     present = [tensor for tensor in tensors if tensor is not None]
-    return [*map(Tensor.data_ptr, present), *(tensor._version for tensor in present)]
+    dense = (tensor for tensor in present if tensor.layout == torch.strided)
+    return [*map(Tensor.data_ptr, dense), *(tensor._version for tensor in present)]
 
 
 def _apply(layer: FrozenLayer | None, maps: Tensor) -> Tensor:

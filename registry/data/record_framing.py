@@ -21,6 +21,7 @@ from registry.framing import (
     Framing,
     describe_dataset,
     has_same_geometry,
+    is_built_in_dataset,
     stated_framing,
     stated_options,
     summarize,
@@ -102,7 +103,7 @@ def measure_size(dataset: Any, transforms: Sequence[Any] = ()) -> Framing:
 
 def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[Finding]:
     """Return a warning for each built dataset whose frames are not made as they should be."""
-    lines = []
+    lines = _find_unapplied_options(record, datasets.data.train)
     for name in ("train", *SCORED_SPLITS):
         own = describe_dataset(datasets.built.get(name))
         stated = stated_options(getattr(datasets.data, name)).get("fit")
@@ -132,6 +133,22 @@ def find_differences(record: Mapping[str, Any], datasets: LazyDatasets) -> list[
                 )
             )
     return lines
+
+
+def _find_unapplied_options(record: Mapping[str, Any], train: Any) -> list[Finding]:
+    """Return a warning for each option of a user's training set that counts as an augmentation."""
+    message = (
+        "data.train has {key}={value}, but data.test does not, so it counts as an augmentation and "
+        "predictions do not apply it. If they should, state it for data.test too."
+    )
+    if is_built_in_dataset(train):
+        return []
+    applied = {"fit": "stretch", **record}
+    return [
+        Finding("framing_not_applied", message, key=key, value=value)
+        for key, value in stated_options(train).items()
+        if applied.get(key) != value
+    ]
 
 
 def _differs(own: Framing, record: Mapping[str, Any]) -> bool:

@@ -17,7 +17,8 @@ Pairs = tuple[list[int], list[int]]
 
 def get_names(dataset: Any) -> Sequence[str]:
     """Return a dataset's keypoint names; empty if it has none, or is None."""
-    return tuple(getattr(dataset, "keypoint_names", ()))
+    names = getattr(dataset, "keypoint_names", None)
+    return () if names is None else tuple(names)
 
 
 def find_model_names(cfg: Mapping[str, Any], datasets: LazyDatasets) -> Sequence[str]:

@@ -33,8 +33,13 @@ def find_changed(start: Weights, weights: Weights) -> dict[str, Tensor]:
     return {
         name: value
         for name, value in start.items()
-        if name not in weights or not torch.equal(value.cpu(), weights[name].cpu())
+        if name not in weights or not are_equal(value, weights[name])
     }
+
+
+def are_equal(first: Tensor, second: Tensor) -> bool:
+    """Return ``torch.equal`` of tensors on any devices, which may be sparse."""
+    return torch.equal(first.cpu().to_dense(), second.cpu().to_dense())
 
 
 def fits_weights(pipeline: nn.Module, weights: Weights) -> bool:

@@ -99,13 +99,14 @@ PARSER_OPTIONS: dict[str, Any] = {
 }
 
 
-def main(argv: Sequence[str] | None = None) -> int:
+def main(argv: Sequence[str | os.PathLike[str]] | None = None) -> int:
     """Run one command and return its exit status.
 
     Args:
-        argv: the command and its arguments; None for ``sys.argv[1:]``.
+        argv: the command and its arguments, which may be paths; None for ``sys.argv[1:]``.
     """
-    words = sys.argv[1:] if argv is None else argv
+    given = sys.argv[1:] if argv is None else argv
+    words = [os.fsdecode(w) if isinstance(w, (bytes, os.PathLike)) else str(w) for w in given]
     for name, value in DECODER_ENV.items():
         os.environ.setdefault(name, value)
     with _handle_signals() as received:

@@ -17,6 +17,7 @@ from torch import Tensor, nn
 from registry._compat.signatures import accepts_old_names
 from registry.build import is_component
 from registry.data.out_of_distribution import OodDetector
+from registry.io.start_weights import are_equal
 from registry.protocols import Pipeline
 from registry.runtime.memory_format import to_channels_last
 from registry.runtime.modules import unwrap_model
@@ -54,7 +55,7 @@ def save(
     license: str,
     license_text: str | None = None,
     cfg: Mapping[str, Any] | None = None,
-    evaluation: Sequence[Mapping[str, Any]] = (),
+    evaluation: Sequence[Mapping[str, Any]] | None = None,
     training: Mapping[str, Any] | None = None,
     ood_detector: OodDetector | None = None,
     dtype: torch.dtype | None = None,
@@ -78,7 +79,7 @@ def save(
             ``other``.
         license_text: its text; required for ``other``.
         cfg: the resolved training config that the model was built from; a loaded one knows it.
-        evaluation: results, rows of evaluation.json.
+        evaluation: results, rows of evaluation.json; ``[]`` leaves out a loaded model's.
         training: facts about the run: dataset, steps, seed, hardware ... Pretrained backbones and
             their licences are added as ``pretrained``.
         ood_detector: statistics of the training images, from ``fit_ood_detector``; default: that of
@@ -155,7 +156,7 @@ def save(
     ood_detector = ood_detector or getattr(model, "ood_detector", None)
     if ood_detector is not None:
         config["usual"] = asdict(ood_detector)
-    evaluation = to_plain(list(evaluation)) or history.evaluation
+    evaluation = history.evaluation if evaluation is None else to_plain(list(evaluation))
     images = history.images if images is None else images
     notes = notes or model_card.get_user_notes(_read_card(dest)) or history.notes
     files = _document_files(config, evaluation, images, dest, license, notes, repo_id)
@@ -249,7 +250,7 @@ def _check_rebuilt(
         original.preprocess = replace(original.preprocess, device="cpu", dtype=torch.float32)
     exact = dict(rebuilt.named_buffers())
     for key, buffer in model.named_buffers():  # half precision has rounded the constants too
-        if key in exact and buffer.equal(exact[key].to(buffer)):
+        if key in exact and are_equal(buffer, exact[key].to(buffer)):
             original.get_buffer(key).data = exact[key]
     problem = (
         f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
