@@ -6,7 +6,7 @@ from pathlib import Path
 import numpy as np
 
 from tests.support.releases.process import ReleaseError
-from tests.support.releases.stages import load_package, publish, run_stage, start
+from tests.support.releases.stages import load_package, publish, run_stage, start, store
 
 STORED = Path("stored")  # what the earlier release wrote
 POINT_TOLERANCE = 0.01  # pixels
@@ -24,6 +24,7 @@ def record_stages(earlier, project, stages):
         ReleaseError: the release refuses the project.
     """
     earlier.call(run_stage, start, project)
+    earlier.call(run_stage, store, project)
     shutil.copytree("runs", STORED / "runs")
     expected, refusals = {}, {}
     for stage in stages:

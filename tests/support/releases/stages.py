@@ -1,5 +1,8 @@
 """What a user does with a stored run. Each stage returns arrays by name, to be compared."""
 
+import pickle
+import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
@@ -9,11 +12,14 @@ import registry
 import zoo
 from registry.training.runner import train
 from tests.support.journey.commands import command
+from tests.support.releases.storing import list_intact, write_all
 from tests.support.releases.subclasses import own_subclass
 from zoo.models.preprocess import Preprocess
 
 RUN = "runs/stored"
 PACKAGE = "packages/stored"
+KEPT = Path("runs/kept")  # what the program has stored by itself
+OWN_FILE, OWN_TEXT = Path(RUN, "record.json"), '{"animal": "M17"}'
 RAW_CLIP = Path("raw_clip")  # the recording of a set that is cropped to its subject
 FORECAST_STEPS = 2
 MAX_CHECKPOINT_SIZE = 10_000_000  # bytes; a part that cannot be made tiny would take a minute
@@ -94,7 +100,42 @@ def resume(project):
     return apply_model(RUN, project)
 
 
-STAGES = (load, predict, predict_crops, evaluate, publish, fine_tune, resume)
+def store(project):
+    """Keep the config, the entry's scores and the tracks, and leave a file in the run's folder."""
+    write_all(registry.load_config(project.config, project.options), KEPT / "config")
+    write_all(zoo.list("factorized-puppets")[0].results, KEPT / "results")
+    with suppress(Exception):  # the stage `predict` shows why
+        tracks = zoo.predict(RUN, project.recordings[0])
+        (KEPT / "tracks.pickle").write_bytes(pickle.dumps(tracks))
+        tracks.save(KEPT / "tracks.npz")
+    if not OWN_FILE.exists():
+        OWN_FILE.write_text(OWN_TEXT)
+
+
+def read_back(project):
+    """Return what has survived of `store`, which the earlier release has called."""
+    names = [
+        f"{kind}/{name}" for kind in ("config", "results") for name in list_intact(KEPT / kind)
+    ]
+    if OWN_FILE.read_text() == OWN_TEXT:
+        names.append("own file")
+    results = dict.fromkeys(names, np.ones(1))
+    if (KEPT / "tracks.npz").exists():
+        tracks = pickle.loads((KEPT / "tracks.pickle").read_bytes())
+        results["points"] = np.stack([tracks.xy, zoo.Tracks.load(KEPT / "tracks.npz").xy])
+    return results
+
+
+def store_again(project):
+    shutil.rmtree(KEPT)
+    store(project)
+    return read_back(project)
+
+
+STAGES = (
+    *(load, predict, predict_crops, evaluate, publish, fine_tune, resume),
+    *(read_back, store_again),
+)
 
 
 def apply_trained_network(project):
