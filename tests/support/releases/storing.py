@@ -21,7 +21,7 @@ WAYS = {
         lambda v, f: f.write_text(yaml.safe_dump(v)),
         lambda f: yaml.safe_load(f.read_text()),
     ),
-    "mmengine.yaml": (mmengine.dump, lambda f: yaml.safe_load(f.read_text())),
+    "mmengine.yaml": (mmengine.dump, mmengine.load),
     "mmengine.pkl": (mmengine.dump, mmengine.load),
     "own.pickle": (
         lambda v, f: f.write_bytes(pickle.dumps(v)),
