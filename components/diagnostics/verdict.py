@@ -18,6 +18,7 @@ from registry.data.loader import (
     to_batch,
     training_subset,
 )
+from registry.evaluation.keypoint_names import get_names
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.io.start_weights import Weights, fits_weights, use_weights
@@ -174,7 +175,7 @@ def _judge_pose(
         scores, num_skipped = pairs.score(pipeline), pairs.num_skipped_clips
         exchanges, frame = pairs.find_exchanges(pipeline)
         if exchanges:
-            names = dict(enumerate(getattr(dataset, "keypoint_names", ())))
+            names = dict(enumerate(get_names(dataset)))
             listed = "; ".join(f"{names.get(a, a)} and {names.get(b, b)}" for a, b, _ in exchanges)
             warnings.append(Finding("exchanged_limbs", EXCHANGED, pairs=listed, frame=frame))
         if start is not None and fits_weights(pipeline, start):
