@@ -1,7 +1,6 @@
 """What a user does with a stored run. Each stage returns arrays by name, to be compared."""
 
 import pickle
-import shutil
 from contextlib import suppress
 from pathlib import Path
 
@@ -100,41 +99,42 @@ def resume(project):
     return apply_model(RUN, project)
 
 
-def store(project):
+def store(project, folder=KEPT):
     """Keep the config, the entry's scores and the tracks, and leave a file in the run's folder."""
-    write_all(registry.load_config(project.config, project.options), KEPT / "config")
-    write_all(zoo.list("factorized-puppets")[0].results, KEPT / "results")
+    write_all(registry.load_config(project.config, project.options), folder / "config")
+    write_all(zoo.list("factorized-puppets")[0].results, folder / "results")
     with suppress(Exception):  # the stage `predict` shows why
         tracks = zoo.predict(RUN, project.recordings[0])
-        (KEPT / "tracks.pickle").write_bytes(pickle.dumps(tracks))
-        tracks.save(KEPT / "tracks.npz")
+        (folder / "tracks.pickle").write_bytes(pickle.dumps(tracks))
+        tracks.save(folder / "tracks.npz")
     if not OWN_FILE.exists():
         OWN_FILE.write_text(OWN_TEXT)
 
 
-def read_back(project):
+def read_back(project, folder=KEPT):
     """Return what has survived of `store`, which the earlier release has called."""
     names = [
-        f"{kind}/{name}" for kind in ("config", "results") for name in list_intact(KEPT / kind)
+        f"{kind}/{name}" for kind in ("config", "results") for name in list_intact(folder / kind)
     ]
     if OWN_FILE.read_text() == OWN_TEXT:
         names.append("own file")
     results = dict.fromkeys(names, np.ones(1))
-    if (KEPT / "tracks.npz").exists():
-        tracks = pickle.loads((KEPT / "tracks.pickle").read_bytes())
-        results["points"] = np.stack([tracks.xy, zoo.Tracks.load(KEPT / "tracks.npz").xy])
+    if (folder / "tracks.npz").exists():
+        tracks = pickle.loads((folder / "tracks.pickle").read_bytes())
+        results["points"] = np.stack([tracks.xy, zoo.Tracks.load(folder / "tracks.npz").xy])
     return results
 
 
 def store_again(project):
-    shutil.rmtree(KEPT)
-    store(project)
-    return read_back(project)
+    """Store and read in one release. It precedes `resume`, which may train and then fail."""
+    folder = KEPT / "again"
+    store(project, folder)
+    return read_back(project, folder)
 
 
 STAGES = (
-    *(load, predict, predict_crops, evaluate, publish, fine_tune, resume),
-    *(read_back, store_again),
+    *(load, predict, predict_crops, evaluate, publish),
+    *(store_again, fine_tune, resume, read_back),
 )
 
 
