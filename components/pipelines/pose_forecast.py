@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from registry.protocols import BatchPredictor
 
 MIN_POSES = 2
-MARGIN = 0.0  # of the crop around a person; what the mask misses within it is removed too
+MARGIN = 0.04  # of the crop around a person; what the mask misses within it is removed too
 NOBODY = Finding(
     "no_person",
     "no person is found in the last frames of the clip, so the forecast stands still. Give a clip "

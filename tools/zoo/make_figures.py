@@ -73,7 +73,7 @@ def run_readme(work: Path, clip: Array, joints: Mapping[str, Array]) -> None:
     (work / "clicks.csv").write_text(f"file,{header}\nclip/000000,{row}\n", "utf-8")
     commands = (
         "prepare video {0}/clip.mp4 --out {0}/set",
-        "train discovery_pose --work-dir {0}/run --resume --cfg-options data.train.root={0}/set",
+        "train discovery_student --work-dir {0}/run --resume --cfg-options data.train.root={0}/set",
         "fit {0}/set --labels {0}/clicks.csv --out {0}/named",
     )
     for command in commands:

@@ -306,6 +306,8 @@ def test_a_row_says_what_its_config_says(path):
         "instance_detection": "object-detection",
         "motion_transfer": "motion-transfer",
         "portrait": "motion-transfer",
+        "articulated": "keypoint-detection",
+        "pose_forecast": "forecasting",
         "forecast": "forecasting",
         "next_frames": "forecasting",
         "pose_autoencoder": "pose-regression",
@@ -602,7 +604,7 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
         "No weights of 'factorized-bbc' are published or installed. Data: BBC Pose cannot be "
         "redistributed; get it from its provider.",
         "  (1) Use a model of such pictures, which has never seen that data: "
-        "zoo.load('factorized-upper-body')",
+        "zoo.load('factorized-people')",
         "  (2) Train it: keypoint-zoo train factorized_bbc, then keypoint-zoo publish "
         "work_dirs/factorized_bbc --install factorized-bbc",
         "  (3) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
