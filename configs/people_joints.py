@@ -1,4 +1,4 @@
-"""The joints of factorized_people: the head of named-person-v2 goes on with gestures and fingers.
+"""The first stage of factorized-people: named-person-v2 goes on to learn gestures and fingers.
 
 It also learns where a joint lies that is just outside the picture.
 Expects data/mocap/poses.npz, as factorized_people.py does.
