@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from components.ops.grid import plane
 from components.ops.image.foreground_mask import dilate
 from components.ops.landmark_states import constant_velocity
+from components.ops.warp import warp
 from components.pipelines.articulated import Articulated, to_picture
 from components.rendering.bodies.anatomy import JOINTS
 from components.rendering.bodies.entering import trace_entrance
 from components.rendering.bodies.geometry import is_shown, place_pose
-from components.rendering.context_background import context_background
+from components.rendering.context_background import context_background, measure_zoom
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.findings import Finding, warn
 from registry.protocols import (
@@ -37,6 +39,9 @@ if TYPE_CHECKING:
 
 MIN_POSES = 2
 MARGIN = 0.04  # of the crop around a person; what the mask misses within it is removed too
+# In states: over how many the camera's zoom is measured, and after how many it has slowed to 1/e.
+ZOOM_SPAN, ZOOM_DECAY = 3, 15
+MIN_ZOOM = 0.002  # per state; less is not told from a camera that shakes
 NOBODY = Finding(
     "no_person",
     "no person is found in the last frames of the clip, so the forecast stands still. Give a clip "
@@ -51,6 +56,7 @@ class PoseForecast(Articulated):
     It is a ``pipelines/articulated`` with a predictor, and only the predictor is trained. That can
     learn from states without images, such as those of ``datasets/motions``. Frames may have any
     size and rate. What lies behind the person comes from the earlier frames, where they show it.
+    A camera that zooms goes on doing so, ever more slowly; one that pans stops.
 
     Args:
         predictor: continues ``weighted`` states, as ``predictors/pose_mlp`` does.
@@ -188,6 +194,8 @@ class PoseForecast(Articulated):
             warn(NOBODY, stacklevel=3)
             yield from [clip[-1:]] * steps
             return
+        span = math.ceil(ZOOM_SPAN / (interval * stride))
+        zoom = measure_zoom(clip[-1 - span :]) / (interval * stride)
         clip, pose = clip[-len(poses) :], poses[-1]
         seen = _to_states(poses, clip)
         ages = torch.arange(int((len(seen) - 1) * interval * stride) + 1).flip(0)
@@ -197,13 +205,15 @@ class PoseForecast(Articulated):
         path = _interpolate(future, interval * torch.arange(1, steps + 1))
 
         masks = torch.cat([_draw_mask(each, clip) for each in poses])
-        masks = dilate(masks, round(MARGIN * masks.shape[-2] * float(pose.extra["window"][0, 1, 1])))
-        reveal = partial(context_background, clip[None], masks[None])
+        crop_height = masks.shape[-2] * float(pose.extra["window"][0, 1, 1])
+        holes = dilate(masks, round(MARGIN * crop_height))
+        reveal = partial(context_background, clip[None], holes[None])
         render = self._make_renderer(clip[-1:], pose, reveal)
-        for state in path:
+        for step, state in enumerate(path, 1):
             xy = state[None, :, :2] / _get_axis_scales(pose)
             moved = place_pose(replace(pose, xy=xy), pose, None)
-            yield need(render(moved), "render").clamp(0, 1).to(clip)
+            image = need(render(moved), "render")
+            yield _continue_zoom(image, zoom, step * interval).clamp(0, 1).to(clip)
 
     @torch.no_grad()
     def _follow(self, clip: Tensor) -> list[Landmarks]:
@@ -221,6 +231,16 @@ class PoseForecast(Articulated):
 def _draw_mask(pose: Landmarks, clip: Tensor) -> Tensor:
     """Return the person's mask (1, 1, h, w) in a frame of the clip."""
     return to_picture(pose.extra["mask"], pose.extra["window"], clip[-1:])
+
+
+def _continue_zoom(image: Tensor, zoom: float, time: float) -> Tensor:
+    """Return an image (1, 3, H, W) after a zoom has gone on for a time; both count states."""
+    if abs(zoom) < MIN_ZOOM:
+        return image
+    scale = math.exp(zoom * ZOOM_DECAY * (1 - math.exp(-time / ZOOM_DECAY)))
+    height, width = image.shape[-2:]
+    grid = plane(height, width, like=image)[None] / scale
+    return warp(image, grid, "reflection", mode="bicubic")
 
 
 def _get_axis_scales(pose: Landmarks) -> Tensor:

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import math
 from itertools import pairwise
 
 import torch
 from torch import Tensor
 
-from components.data.motion.camera import MAX_STATIC_STEP, typical_shift
+from components.data.motion.camera import (
+    MAX_STATIC_STEP,
+    background_shift,
+    estimate_alignment,
+    typical_shift,
+)
 from components.data.motion.foreground import downscale
 from components.data.motion.moving_background import MovingBackground, View, widen_mask
 from components.ops.backend.tracing import is_traced
@@ -28,13 +34,26 @@ def context_background(frames: Tensor, masks: Tensor, inpainted: Tensor) -> Tens
     if is_traced():
         return backgrounds
     for row, (clip, clip_masks) in enumerate(zip(frames, masks)):
-        images = (255 * clip).round().clamp(0, 255).byte().movedim(1, -1).contiguous().cpu().numpy()
+        images = _to_images(clip)
         if _camera_moves(images):
             subjects = (resize(clip_masks, clip.shape[-2:])[:, 0] > MIN_SUBJECT).cpu().numpy()
             views = [View(image, widen_mask(mask)) for image, mask in zip(images, subjects)]
             filled = MovingBackground(views.__getitem__, len(views)).fill(len(views) - 1)
             backgrounds[row] = torch.from_numpy(filled).movedim(-1, 0).to(backgrounds) / 255
     return backgrounds
+
+
+def measure_zoom(frames: Tensor) -> float:
+    """Return the logarithm of how much the background grows in each of the frames (T, 3, H, W)."""
+    first, last = (downscale(_to_images(frame[None])[0]) for frame in (frames[0], frames[-1]))
+    transform = estimate_alignment(first, last) if background_shift(first, last) else None
+    if transform is None:
+        return 0.0
+    return math.log(math.hypot(*transform[0, :2])) / (len(frames) - 1)
+
+
+def _to_images(clip: Tensor) -> Array:
+    return (255 * clip).round().clamp(0, 255).byte().movedim(1, -1).contiguous().cpu().numpy()
 
 
 def _camera_moves(images: Array) -> bool:

@@ -2,6 +2,7 @@
 
 import runpy
 
+import cv2
 import numpy as np
 import pytest
 import torch
@@ -45,6 +46,23 @@ def test_a_walker_goes_on_at_the_pace_of_any_frame_rate(clips, fps, tmp_path):
     assert found - start == pytest.approx(true - start, rel=0.25)
     strides = [[measure_stride(frame) for frame in each[seen:]] for each in (frames, clip)]
     assert np.ptp(strides[0]) > 0.4 * np.ptp(strides[1])
+
+
+def test_a_zoom_goes_on_and_a_person_who_enters_walks_in(clips):
+    model, texture = zoo.load("forecast-people"), np.random.default_rng(0).normal(0, 40, (48, 48))
+    picture = clips["draw_person"](0, 192, 1)[0] + cv2.resize(texture, (192, 192))[..., None]
+    zooms = [cv2.getRotationMatrix2D((95.5, 95.5), 0, 1.01**t) for t in range(10)]
+    clip = np.stack([cv2.warpAffine(picture, zoom, (192, 192)) for zoom in zooms]).clip(0, 255)
+    clip = torch.tensor(clip / 255).float().movedim(-1, 1)
+    last = model.forecast(clip[None, :6], 4)[0, -1]
+    assert (last - clip[-1]).abs().mean() < 0.5 * (clip[5] - clip[-1]).abs().mean()
+
+    walk = clips["draw_walker"](0, SIZE, 22, 25)
+    walk = walk[:, :, round(locate_shirt(walk[4])) :].copy()  # the border cuts the first frames
+    frames = model.forecast(torch.tensor(walk[None, :12] / 255).float().movedim(-1, 2), 10)
+    last = (255 * frames[0, -1]).movedim(0, -1).numpy()
+    start, true, found = map(locate_shirt, (walk[11], walk[-1], last))
+    assert found - start == pytest.approx(true - start, rel=0.3)
 
 
 def test_it_has_the_weights_of_factorized_people_and_warns_of_an_empty_clip():
