@@ -3,14 +3,16 @@
 Paper: Jakab et al., Self-supervised Learning of Interpretable Keypoints from Unlabelled Videos,
 CVPR 2020; it has no such row. No image is labelled in training, and none is real.
 Expects data/gestures, with pairs of frames and the poses of other figures.
-It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for ten minutes.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for 15 minutes.
 This command generates the data, trains it and publishes the entry:
 python tools/zoo/make_entry.py keypointgan-upper-body .
 """
 
 _base_ = "keypointgan_frames.py"
 
-model = dict(encoder=dict(width=192))
+model = dict(encoder=dict(width=192), bottleneck=dict(spread=3.0))
+# With the base's stronger emphasis on motion, it finds fewer of real people's wrists and elbows.
+losses = dict(features=dict(changed=1.5), flow=dict(weight=0.4))
 data = dict(
     train=dict(frame_dataset=dict(root="data/gestures/clips", fit="crop"), gaps=(1,)),
     train_size=None,
@@ -19,8 +21,8 @@ data = dict(
     optional=(),
 )
 train = dict(
-    iterations=4000,
-    lr_factors=((0, 0.04), (100, 1.0), (1300, 1.0), (4000, 0.01)),
-    panels_every=2000,
+    iterations=6000,
+    lr_factors=((0, 0.04), (100, 1.0), (2000, 1.0), (6000, 0.01)),
+    panels_every=3000,
     checkpoint_every=2000,
 )

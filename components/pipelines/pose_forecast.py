@@ -11,12 +11,21 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from components.ops.flip_order import flip_order
 from components.ops.grid import plane
 from components.ops.image.foreground_mask import dilate
 from components.ops.landmark_states import constant_velocity
 from components.ops.warp import warp
 from components.pipelines.articulated import Articulated, to_picture
-from components.rendering.bodies.anatomy import JOINTS
+from components.rendering.bodies.anatomy import (
+    ANKLES,
+    ELBOWS,
+    HIPS,
+    JOINTS,
+    KNEES,
+    SHOULDERS,
+    WRISTS,
+)
 from components.rendering.bodies.entering import trace_entrance
 from components.rendering.bodies.geometry import is_shown, place_pose
 from components.rendering.context_background import context_background, measure_zoom
@@ -201,7 +210,7 @@ class PoseForecast(Articulated):
         ages = torch.arange(int((len(seen) - 1) * interval * stride) + 1).flip(0)
         context = _interpolate(seen, len(seen) - 1 - ages / (interval * stride))
         ahead = math.ceil(steps * interval)
-        future = torch.cat((seen[-1:], self.predictor(context[None], ahead)[0, -ahead:]))
+        future = torch.cat((seen[-1:], self._predict_both_ways(context, ahead)))
         path = _interpolate(future, interval * torch.arange(1, steps + 1))
 
         masks = torch.cat([_draw_mask(each, clip) for each in poses])
@@ -214,6 +223,11 @@ class PoseForecast(Articulated):
             moved = place_pose(replace(pose, xy=xy), pose, None)
             image = need(render(moved), "render")
             yield _continue_zoom(image, zoom, step * interval).clamp(0, 1).to(clip)
+
+    def _predict_both_ways(self, states: Tensor, steps: int) -> Tensor:
+        """Return the mean of the futures (steps, K, 3) of states and of their mirror image."""
+        future, mirrored = self.predictor(torch.stack((states, _mirror(states))), steps)[:, -steps:]
+        return (future + _mirror(mirrored)) / 2
 
     @torch.no_grad()
     def _follow(self, clip: Tensor) -> list[Landmarks]:
@@ -256,6 +270,12 @@ def _to_states(poses: Sequence[Landmarks], clip: Tensor) -> Tensor:
         states[t, :, :2] = pose.xy[0] * _get_axis_scales(pose)
         states[t, :, 2] = (is_shown(pose) * pose.extra["confidence"])[0]
     return states
+
+
+def _mirror(states: Tensor) -> Tensor:
+    """Return the mirror image of states (T, 15, 3)."""
+    order = flip_order(len(JOINTS), (SHOULDERS, ELBOWS, WRISTS, HIPS, KNEES, ANKLES))
+    return states[:, order] * states.new_tensor((-1, 1, 1))
 
 
 def _interpolate(states: Tensor, times: Tensor) -> Tensor:

@@ -111,7 +111,7 @@ ENTRIES = {
         "KeypointGAN, its joints have their names from poses that belong to none of its clips. "
         "`keypoint-zoo info` and the manual give its scores on real people. How fair it is to "
         "people of different skin tones was not measured.",
-        split="It learned from 1,200 pairs of frames without labels, and from about 1,400 poses of "
+        split="It learned from 2,000 pairs of frames without labels, and from about 2,300 poses of "
         "other figures without their images. It is scored on further figures, with no regression.",
         failures=(
             "Whole bodies, several people, and views from the side or from behind. "
@@ -134,7 +134,7 @@ ENTRIES = {
         failures=(
             "A motion that has not begun, or that changes: a person at rest stays at rest. After "
             "about a second, gestures fade and walkers go straight on.",
-            "A moving or zooming camera. The background and all other people stand still, and a "
+            "A camera that pans. The background and all other people stand still, and a "
             "shadow stays in its place.",
             "All that `factorized-people` cannot draw, such as a turn, a skirt or a held object.",
         ),
