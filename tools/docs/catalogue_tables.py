@@ -104,7 +104,7 @@ def _headline_table(pairs: Sequence[str], entries: Sequence[Entry]) -> str:
     for name, _, benchmark in (pair.partition(":") for pair in pairs):
         entry = by_name[name]
         score = next(each for each in entry.scores if each["benchmark"] == benchmark)
-        metric = _with_direction(overview.describe_metric(score), score)
+        metric = _with_direction(score.get("in_words") or overview.describe_metric(score), score)
         what = f"`{score.get('model', _name(entry))}`: [{metric}]({score['source']})"
         data = f"{score['dataset']}, {score['subset']}"
         rows.append((what, data, str(score["value"]), overview.describe_best_baseline(score)))

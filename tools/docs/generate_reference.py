@@ -163,7 +163,8 @@ def command_page() -> Iterator[str]:
 
 
 def _usage(action: argparse.Action) -> str:
-    value = str(action.metavar or action.dest.upper())
+    names = action.metavar or action.dest.upper()
+    value = names if isinstance(names, str) else " ".join(names)
     if action.choices and not action.metavar:
         value = "{" + ",".join(map(str, action.choices)) + "}"
     forms: dict[object, str] = {
@@ -172,7 +173,10 @@ def _usage(action: argparse.Action) -> str:
         "*": f"[{value} ...]",
         "+": f"{value} ...",
     }
-    return " ".join([*action.option_strings[:1], forms.get(action.nargs, value)]).strip()
+    flags = action.option_strings[:1]
+    if isinstance(action, argparse.BooleanOptionalAction):
+        flags = [", ".join(action.option_strings)]
+    return " ".join([*flags, forms.get(action.nargs, value)]).strip()
 
 
 def component_page() -> Iterator[str]:

@@ -231,11 +231,8 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
         return Picture(join(columns), caption)
     driving, source = inputs[0], inputs[1][:1].expand_as(inputs[0])
     images = [*map(Image.fromarray, clips[0])]
-    panels = {
-        "landmarks": draw_poses(
-            images, find_poses(model, clips[0]), model.limbs() if any_size else ()
-        )
-    }
+    points, edges = ("joints", model.limbs()) if any_size else ("landmarks", ())
+    panels = {points: draw_poses(images, find_poses(model, clips[0]), edges)}
     if getattr(model, "compositor", None) is not None and not any_size:
         layers = model.compose(driving[:1].expand_as(driving), model.predict(driving).drawn).layers
         panels["mask"] = to_images(layers.mask.expand_as(driving), side)
@@ -243,7 +240,7 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
         panels = {"driving clip": images, **panels}
     panels["another image"] = to_images(source, side)
     panels["in that pose"] = to_images(model.transfer(source[0], driving), side)
-    caption = "The model finds landmarks in a clip, and draws another image in their poses."
+    caption = f"The model finds {points} in a clip, and draws another image in their poses."
     return Picture(join([[*titled(column, title)] for title, column in panels.items()]), caption)
 
 

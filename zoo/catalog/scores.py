@@ -16,6 +16,7 @@ Score = dict[str, Any]  # the keys of both schemas, with the baselines of both
 BENCHMARK_SCHEMA = {
     "title": TEXT,  # the head of its column
     **dict.fromkeys(("dataset", "subset", "metric", "unit"), TEXT),
+    "in_words?": TEXT,  # the metric and its unit for a newcomer
     "higher_is_better": bool,
     "source": TEXT,  # the page or script that gives the method
     "baselines?": {"*": NUMBER},
