@@ -22,6 +22,7 @@ from registry.roles import METRICS
 
 # A judge is a finished model, which only the zoo can load. It is imported if a config names one.
 JUDGE_CLASS = "zoo.evaluation.judge:Judge"
+MISSED_SHARE = 0.25  # of the height; or else a render would gain from hiding its worst points
 
 
 @METRICS.register_module("metrics/keypoint_distance")
@@ -36,7 +37,8 @@ class KeypointDistance(ImageScore):
 
     Args:
         judge: a model of named points, as ``zoo.load`` takes it: ``named-person-v2`` for bodies, or
-            ``flow-portraits`` for faces. The result names it.
+            ``flow-portraits`` for faces. The result names it. A point that it misses in the render
+            is not left out, but counts as a distance of a quarter of the picture's height.
         detector: alternatively, the evaluation network, a bottleneck (from a plugin) that takes
             images (B, 3, H, W) in [0, 1]; a ``score`` of 0 means that a point was not found.
         encoder, bottleneck: alternatively, those of a pipeline trained here.
@@ -101,7 +103,9 @@ class KeypointDistance(ImageScore):
         in_render, in_target = in_render.to(offset.device), in_target.to(offset.device)
         both, in_target = in_render.bool() & in_target.bool(), in_target.bool()
         values = torch.stack((offset.abs().mean(dim=-1), offset.norm(dim=-1)), dim=-1)
-        values = values.where(both[..., None], 0.0).sum(dim=1) / both.sum(dim=1, keepdim=True)
+        counted = both if self._judge is None else in_target
+        values = values.where(both[..., None], MISSED_SHARE * image.shape[-2])
+        values = values.where(counted[..., None], 0.0).sum(dim=1) / counted.sum(dim=1, keepdim=True)
         missing = (in_target & ~both).sum(dim=1) / in_target.sum(dim=1).double()
         return torch.cat((values, missing[:, None]), dim=1)  # NaN: no point to compare
 
@@ -122,7 +126,7 @@ class KeypointDistance(ImageScore):
             row["extra"]["Euclidean"] = float(distance[compared].mean())
         row["extra"] |= {
             "missing rate": float(missing[has_target].mean()) if has_target.any() else math.nan,
-            "frames without points in the render": float((has_target & ~compared).sum()),
+            "frames without points in the render": float((missing == 1).sum()),
             "frames without points in the target": float((~has_target).sum()),
         }
         unit = self.unit if self._judge is None else f"{self.unit}, judged by {self._judge}"

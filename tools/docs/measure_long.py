@@ -1,10 +1,11 @@
 """Time the README's journey on a long video, beside an earlier release and MediaPipe Pose.
 
-    python tools/docs/measure_long.py CLIP [--subject BOX] [--boxes CSV] [--minutes 10 60]
+    python tools/docs/measure_long.py CLIP [--subject BOX] [--boxes CSV] [--seconds 10 600]
         [--baseline CHECKOUT] [--mediapipe PYTHON]
 
 Each journey runs in a fresh process on one core, and all times are CPU seconds. Longer recordings
-play CLIP back and forth. With unchanged code, repeating the command keeps what is finished.
+play CLIP back and forth, and shorter ones are its beginning.
+With unchanged code, repeating the command keeps what is finished.
 """
 
 from __future__ import annotations
@@ -87,13 +88,16 @@ def score_masks(masks: Any, boxes: str) -> Figures:
     return {name: round(100 * float(flags.mean()), 1) for name, flags in shares.items()}
 
 
-def write_longer(clip: Path, minutes: int, file: Path) -> None:
+def write_length(clip: Path, seconds: int, file: Path) -> None:
     """Write a video that plays a clip back and forth; only one period is encoded."""
     reader = VideoReader(clip)
-    frames = list(reader)
+    frames, length = list(reader), round(seconds * reader.fps)
+    if length <= 2 * len(frames):
+        write_video(file, (frames + frames[::-1])[:length], reader.fps, quantizer=QUANTIZER)
+        return
     period = file.with_name("period.mp4")
     write_video(period, frames + frames[::-1], reader.fps, quantizer=QUANTIZER)
-    count = round(minutes * 60 * reader.fps / (2 * len(frames)))
+    count = round(length / (2 * len(frames)))
     with av.open(str(period)) as source, av.open(str(file), "w") as target:
         stream = source.streams.video[0]
         copy = target.add_stream_from_template(stream)
@@ -108,14 +112,14 @@ def write_longer(clip: Path, minutes: int, file: Path) -> None:
 
 
 def measure_journey(
-    args: argparse.Namespace, root: Path, config: str, minutes: int | None, folder: Path
+    args: argparse.Namespace, root: Path, config: str, seconds: int | None, folder: Path
 ) -> Figures:
     """Return the figures of one journey with the code in ``root``."""
     clip = args.clip
-    if minutes is not None:
+    if seconds is not None:
         clip = folder / "clip.mp4"
-        Checkout(root).run(SCRIPT, stdin=_call("write", folder, args.clip, minutes, clip))
-    boxes = None if minutes else args.boxes
+        Checkout(root).run(SCRIPT, stdin=_call("write", folder, args.clip, seconds, clip))
+    boxes = None if seconds else args.boxes
     finished = Checkout(root, 1).run(
         SCRIPT, stdin=_call("journey", folder, clip, config, args.subject, boxes)
     )
@@ -139,8 +143,8 @@ def _answer_call() -> None:
     os.chdir(folder)
     os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(folder) / "features")  # which is empty
     if task == "write":
-        clip, minutes, file = arguments
-        write_longer(Path(clip), minutes, Path(file))
+        clip, seconds, file = arguments
+        write_length(Path(clip), seconds, Path(file))
     else:
         print(json.dumps(take_journey(*arguments)))
 
@@ -156,7 +160,7 @@ def main(words: Sequence[str]) -> None:
     parser.add_argument("clip", metavar="CLIP", type=_absolute)
     parser.add_argument("--subject", metavar="BOX", help="as for prepare video")
     parser.add_argument("--boxes", type=_absolute, help="true ones: frame, x0, y0, x1, y1")
-    parser.add_argument("--minutes", nargs="+", type=int, default=[], help="of longer recordings")
+    parser.add_argument("--seconds", nargs="+", type=int, default=[], help="of further recordings")
     parser.add_argument("--baseline", type=_absolute, help="a checkout of 0.9.0")
     parser.add_argument("--mediapipe", metavar="PYTHON", help="an interpreter that has it")
     parser.add_argument("--work", type=_absolute, default="work_dirs/long")
@@ -168,9 +172,9 @@ def main(words: Sequence[str]) -> None:
         tasks["baseline"] = partial(measure_journey, args, args.baseline, BASELINE_CONFIG, None)
     if args.mediapipe:
         tasks["mediapipe"] = partial(measure_mediapipe, args)
-    for minutes in (None, *args.minutes):
-        name = f"{minutes}_minutes" if minutes else "once"
-        tasks[name] = partial(measure_journey, args, SCRIPT.parents[2], CONFIG, minutes)
+    for seconds in (None, *args.seconds):
+        name = f"{seconds}_seconds" if seconds else "once"
+        tasks[name] = partial(measure_journey, args, SCRIPT.parents[2], CONFIG, seconds)
     for name, measure in tasks.items():
         file = args.work / name / "figures.json"
         if not file.is_file():

@@ -24,7 +24,7 @@ UNAVAILABLE = "AED and FID are unavailable, since no network for them comes with
 RESIZED = "'{path}' has {size[0]} x {size[1]} pixels, and is resized to the size of the clip."
 SCORES = (  # protocol, unit, definition
     ("l1", "", "mean absolute difference of the colours, which range from 0 to 1"),
-    ("akd", "px", "mean difference of the coordinates of the points that {judge} finds in both"),
+    ("akd", "px", "mean error of the coordinates that {judge} finds; a miss counts height / 4"),
     ("mkr", "", "share of the points that {judge} finds in the clip, but not in the result"),
 )
 

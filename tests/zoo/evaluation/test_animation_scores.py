@@ -51,7 +51,8 @@ def test_each_score_stands_beside_that_of_the_unmoved_picture(clip, mouse, tmp_p
     assert l1 == pytest.approx(
         [np.abs(clip / 255 - np.divide(x, 255)).mean() for x in (result, mouse)]
     )
-    assert akd == pytest.approx((0, 1.5 * STEP / 2), abs=1)  # the mean of x and y
+    # The empty frame counts a quarter of the height, and a step half, as the mean of x and y.
+    assert akd == pytest.approx((SIDE / 4 / 2, 1.5 * STEP / 2), abs=1)
     assert mkr == pytest.approx((0.5, 0), abs=0.06)
     text = capsys.readouterr().out
     assert JUDGE in text
