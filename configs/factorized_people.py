@@ -31,10 +31,13 @@ gestures = (
 )
 # Arms that are turned inward, so that the hands meet, or rest before the hips.
 close_gestures = (
-    *gestures[:4],
+    ("pelvis", ((0, 0), (0, 0), (-3, 3))),
+    ("spine", ((-5, 8), (-12, 12), (-5, 5))),
+    ("skull", ((-15, 15), (-30, 30), (-12, 12))),
+    ("left_hip", ((-20, 0), (0, 0), (0, 8))),
     ("left_shoulder", ((-45, 10), (-110, -25), (0, 65))),
     ("left_elbow", ((-165, -25), (0, 0), (0, 0))),
-    gestures[-1],
+    ("left_wrist", ((-40, 40), (-110, 110), (-55, 55))),
 )
 waist_up = ("head_top", "pelvis")
 
@@ -98,9 +101,17 @@ data = dict(
     train=dict(
         type="datasets/body_parts",
         figures=[
-            dict(type="datasets/figures", clips=3 * num_figures, poses=poses, plain=0.15, seed=11),
             dict(
                 type="datasets/figures",
+                image_size=image_size,
+                clips=3 * num_figures,
+                poses=poses,
+                plain=0.15,
+                seed=11,
+            ),
+            dict(
+                type="datasets/figures",
+                image_size=image_size,
                 clips=3 * num_figures,
                 skeleton="varied_person",
                 poses=poses,
@@ -111,6 +122,7 @@ data = dict(
             ),
             dict(
                 type="datasets/figures",
+                image_size=image_size,
                 clips=2 * num_figures,
                 skeleton="varied_person",
                 poses=poses,
@@ -119,29 +131,50 @@ data = dict(
                 plain=0.2,
                 seed=13,
             ),
-            *(
-                dict(
-                    type="datasets/figures",
-                    clips=2 * num_figures,
-                    skeleton=skeleton,
-                    limits=limits,
-                    view="studio",
-                    framed=waist_up,
-                    figure_size=(0.55, 0.95),
-                    figures=(1, 1),
-                    plain=0.5,
-                    seed=seed,
-                )
-                for skeleton, limits, seed in (
-                    ("varied_person", gestures, 14),
-                    ("person", gestures, 15),
-                    ("varied_person", close_gestures, 16),
-                )
+            dict(
+                type="datasets/figures",
+                image_size=image_size,
+                clips=2 * num_figures,
+                skeleton="varied_person",
+                limits=gestures,
+                view="studio",
+                framed=waist_up,
+                figure_size=(0.55, 0.95),
+                figures=(1, 1),
+                plain=0.5,
+                seed=14,
+            ),
+            dict(
+                type="datasets/figures",
+                image_size=image_size,
+                clips=2 * num_figures,
+                skeleton="person",
+                limits=gestures,
+                view="studio",
+                framed=waist_up,
+                figure_size=(0.55, 0.95),
+                figures=(1, 1),
+                plain=0.5,
+                seed=15,
+            ),
+            dict(
+                type="datasets/figures",
+                image_size=image_size,
+                clips=2 * num_figures,
+                skeleton="varied_person",
+                limits=close_gestures,
+                view="studio",
+                framed=waist_up,
+                figure_size=(0.55, 0.95),
+                figures=(1, 1),
+                plain=0.5,
+                seed=16,
             ),
         ],
     ),
     test=dict(  # pairs of frames, between which a figure gestures
         type="datasets/figures",
+        image_size=image_size,
         split="test",
         clips=60,
         frames_per_clip=21,

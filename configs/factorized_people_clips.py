@@ -8,6 +8,7 @@ It downloads DINOv2-small and ResNet-18 once (135 MB). Hardware: one CPU core fo
 
 _base_ = "factorized_people.py"
 
+model = dict(part_encoder=dict(train_summary=False))
 losses = dict(
     _delete_=True,
     pixel=dict(type="losses/pixel"),
@@ -15,7 +16,9 @@ losses = dict(
 )
 data = dict(
     _delete_=True,
-    train=dict(type="datasets/frames", root="data/video", image_size=256, pair_range=(3, 30)),
+    train=dict(
+        type="datasets/frames", root="data/video", image_size=_base_.image_size, pair_range=(3, 30)
+    ),
     train_size=200,
     views=1,
 )

@@ -47,6 +47,8 @@ class BodyParts(nn.Module):
     Args:
         features: channels of the pose's features.
         width: channels at a quarter of the image's side; a multiple of 3.
+        train_summary: False keeps the layers that give ``inside`` and ``facing`` as they are, since
+            only labels can teach them.
 
     Shapes:
         (B, 3, H, W), Pose with the 14 joints of Leeds Sports Pose, their scores, and features
@@ -56,7 +58,7 @@ class BodyParts(nn.Module):
 
     needs_pose = True
 
-    def __init__(self, *, features: int, width: int = 48) -> None:
+    def __init__(self, *, features: int, width: int = 48, train_summary: bool = True) -> None:
         super().__init__()
         if width % ATTENTION_HEADS:
             raise ValueError(f"width={width} must divide by {ATTENTION_HEADS}.")
@@ -79,7 +81,7 @@ class BodyParts(nn.Module):
             nn.Linear(coarse + 3 * NUM_FOUND_JOINTS, coarse),
             nn.ReLU(),
             nn.Linear(coarse, NUM_FOUND_JOINTS + 2),
-        )
+        ).requires_grad_(train_summary)
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         xy, score = pose.landmarks.xy.detach(), need(pose.landmarks, "score").detach()

@@ -5,12 +5,12 @@ import pytest
 import torch
 
 from components.data.figure_rendering.gestures import swing_arms
-from components.data.figure_rendering.skeleton import read_skeleton
 from components.datasets.motions import METRES_PER_UNIT, Motions
 from components.losses.joint_motion import JointMotion
 from components.predictors.pose_mlp import PoseMlp
 from components.rendering.bodies.anatomy import JOINTS
 from registry.contract import Batch, Outputs
+from tests.support.tiny.people import write_motion
 
 CONTEXT, STEPS, SPEED = 6, 4, 1.5
 LEGS = ((0, 1, 2), (5, 4, 3))
@@ -18,18 +18,7 @@ LEGS = ((0, 1, 2), (5, 4, 3))
 
 @pytest.fixture
 def motion(tmp_path):
-    """A person who stands in the clip "still", and rises at 1.5 m/s in "test_lift"."""
-    person = read_skeleton("person")
-    pose = 1000 * person.rest[[person.names.index(name) for name in JOINTS[:-1]]]
-    pelvis = np.zeros((120, 3))
-    pelvis[60:, 1] = 1000 * SPEED * np.arange(60) / 30
-    np.savez(
-        tmp_path / "motion.npz",
-        names=JOINTS[:-1],
-        clip=["still"] * 60 + ["test_lift"] * 60,
-        pelvis_mm=pelvis,
-        offsets_mm=np.tile(pose, (120, 1, 1)),
-    )
+    write_motion(tmp_path / "motion.npz", SPEED)
     return str(tmp_path / "motion.npz")
 
 

@@ -34,7 +34,8 @@ from registry.training.step import ClippingOptimWrapper
 from tests.support.cases import for_each, sweep
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
-from tests.support.tiny.students import write_examples
+from tests.support.tiny.people import shrink_people, write_motion, write_poses
+from tests.support.tiny.students import write_examples, write_masked_set
 from zoo.catalog import index
 
 CONFIGS = sorted((ROOT / "configs").glob("*.py"))
@@ -55,6 +56,7 @@ VGG = ("losses/perceptual", "losses/landmark_features", "losses/balanced_feature
 # The quick tier trains one config of each pipeline for a step. The slow tier adds those that
 # reach the other components, and the third tier trains the rest.
 QUICK = {
+    "pipelines/articulated": "factorized_people",
     "pipelines/detector": "hourglass_puppets",
     "pipelines/distillation": "distilled_frames",
     "pipelines/feature_reconstruction": "discovery_frames",
@@ -65,6 +67,7 @@ QUICK = {
     "pipelines/next_frames": "svg_puppets",
     "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
     "pipelines/pose_discovery": "discovery_pose",
+    "pipelines/pose_forecast": "forecast_people",
     "pipelines/reconstruction": "keypointgan_puppets",
     "pipelines/student": "discovery_student",
 }
@@ -78,6 +81,7 @@ TRAINED = [
     path.stem for path in CONFIGS if not (NO_OWN_STEP.fullmatch(path.stem) or path.stem in RESCORED)
 ]
 PARTS_OF_BUNDLED = ("rodent_", "person_")  # here they learn from the sets of own_data
+NEED_MASKS = ("factorized_people_clips",)  # which the set data/video lacks here
 
 
 def with_other_components(names):
@@ -143,6 +147,15 @@ def own_data(name, root, release):
         root.mkdir()
         person = read_skeleton()
         np.save(root / "standing.npy", person.rest[None, list(person.keypoints)])
+        write_poses(root / "poses.npz")
+    elif name == "masked":
+        write_masked_set(root)
+    elif name == "motion":
+        root.mkdir()
+        write_motion(root / "motion.npz")
+    elif name == "gestures":  # as tools/zoo/gesture_clips.py writes them
+        write_clips_with_prior(root, joints=13)
+        (root / "train").rename(root / "clips")
     elif name == "instances":
         root.mkdir()
         cv2.imwrite(str(root / "a.png"), deeplabcut.scene(0))
@@ -177,8 +190,8 @@ def own_data(name, root, release):
         prepare(reader, root, origin={"reader": "video"}, image_size=64)
 
 
-def write_clips_with_prior(root):
-    """Clips with twelve labelled joints, and unpaired poses that also have a head."""
+def write_clips_with_prior(root, joints=12):
+    """Clips with labelled joints, and unpaired poses that have twelve joints and a head."""
     rng = np.random.default_rng(0)
 
     def write_table(name, files, count):
@@ -191,7 +204,7 @@ def write_clips_with_prior(root):
         for file in files:
             (root / file).parent.mkdir(parents=True, exist_ok=True)
             Image.fromarray(rng.integers(256, size=(64, 64, 3), dtype=np.uint8)).save(root / file)
-        write_table(table, files, 12)
+        write_table(table, files, joints)
     write_table("poses.csv", [f"{number}.png" for number in range(8)], 13)
 
 
@@ -208,6 +221,8 @@ def data(prepared, release, tmp_path_factory):
         text = text_with_bases(path)
         if path.stem.startswith(PARTS_OF_BUNDLED):
             text = '"data/labelled "data/instances'
+        if path.stem in NEED_MASKS:
+            text = '"data/masked'
         for name in sorted(set(re.findall(r'"data/(\w+)', text)) - {"vox_flow"}):
             target = root / "data" / name
             if target.exists():
@@ -236,6 +251,7 @@ def small(path):
     names, text = ConfigFile.parse(path).assigned_names(), text_with_bases(path)
     # landmarks that are discovered may be any number; those of a skeleton may not
     skeleton = {"edges", "skeleton", "anchors"} & set(names) or "metrics/keypoint_error" in text
+    skeleton = skeleton or "pipelines/articulated" in text
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
     if "critics/multiscale_patch" in text and "scales=2" not in text:  # three scales
         numbers = numbers | {"image_size": 96}
@@ -249,6 +265,8 @@ def small(path):
     if is_part:
         own = {"root": "data/labelled", "annotations": "data/instances/instances.json"}
         cfg["data"]["train"] |= {key: own[key] for key in own if key in cfg["data"]["train"]}
+    if path.stem in NEED_MASKS:
+        cfg["data"]["train"]["root"] = "data/masked"
     clips = "length" in (cfg["data"].get("test") or {})
     for _, node in nodes(cfg["data"]):
         if node["type"] == "datasets/puppets":
@@ -286,6 +304,8 @@ def small(path):
         if metric["type"] == "metrics/lpips":
             metric["trunk"] = "random"
     cfg["model"] = without_pretrained(cfg["model"])
+    for _, node in nodes([cfg["model"], cfg["data"]]):
+        shrink_people(node)
     for _, node in nodes(cfg["model"]):
         if node["type"] == "encoders/pretrained":  # as many patches and features, in a tiny network
             node |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}

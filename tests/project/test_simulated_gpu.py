@@ -33,7 +33,7 @@ from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
 from tests.components.data.subjects.test_tracked import install_stand_ins
-from tests.project.test_configs import QUICK, data, nodes, small  # noqa: F401  data is a fixture
+from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.runs import CONFIG, SHORTEST, read_losses, write_config
@@ -52,6 +52,9 @@ pytestmark = pytest.mark.slow
 
 # one of each pipeline, and those of the main methods and of `fit` with their own losses and warps
 CONFIGS = [*QUICK.values(), "factorized_puppets", "fomm_vox_flow", "named_frames"]
+CONFIGS += ["keypointgan_upper_body"]
+WAITING = ["factorized_people", "factorized_people_clips"]  # they read the joints on the host
+ONLY_FLOAT32 = ["forecast_people"]  # its step has only coordinates, which bfloat16 would round
 # The second of two GPUs, with the limits of MPS besides: one run finds both kinds of mistakes.
 STRICT = {"gpus": 2, "like_mps": True}
 
@@ -135,13 +138,13 @@ def small_config(name, **settings):
         promise="What a GPU waits for",
     ),
 )
-@pytest.mark.parametrize("name", CONFIGS)
+@pytest.mark.parametrize("name", [name for name in CONFIGS if name not in WAITING])
 def test_a_training_step_never_waits_for_the_gpu(gpus, data, tmp_path, name, amp, device, index):  # noqa: F811
     folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
     record = gpus.run(waits_in_second_step, folder, cfg, tmp_path, device, gpus=2)
     assert record.result == {}
     assert list(record.operations) == [index]
-    assert (torch.bfloat16 in record.dtypes) == amp
+    assert (torch.bfloat16 in record.dtypes) == (amp and name not in ONLY_FLOAT32)
 
 
 def waits_under_ddp(patch, folder, cfg, work_dir, device):
@@ -479,21 +482,23 @@ def test_a_student_trains_and_predicts(gpus, masked_walk, tmp_path, line):
     assert list(tmp_path.glob("out/*.csv"))
 
 
-# Bundled models of people: their commands, and the configs that train them
 PEOPLE_COMMANDS = [
     "predict factorized-people person.mp4 --masks --out OUT",
     "swap factorized-people person.png other.png --out OUT.png",
     "edit factorized-people person.png --move left_wrist:15,-35 --layer all --out OUT.png",
     "animate factorized-people person.png person.mp4 --out OUT.mp4",
+    "forecast forecast-people walker.mp4 --frames 2 --out OUT.mp4",
+    "predict keypointgan-upper-body person.mp4 --out OUT",
 ]
-PEOPLE_CONFIGS = ["factorized_people", "factorized_people_clips"]
 
 
 @pytest.fixture(scope="module")
 def people(tmp_path_factory):
-    """A folder with generated people: ``person.png``, ``other.png`` and ``person.mp4``."""
+    """A folder with generated people: ``person.png``, ``other.png`` and two clips."""
     folder = tmp_path_factory.mktemp("people")
-    draw_person = runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))["draw_person"]
+    script = runpy.run_path(str(ROOT / "tools/zoo/preview_clips.py"))
+    draw_person = script["draw_person"]
+    write_video(folder / "walker.mp4", script["draw_walker"](0, (192, 128), 4, 12), 12)
     clip = draw_person(3, 160)[[0, 12]]
     write_video(folder / "person.mp4", list(clip), 10)
     Image.fromarray(clip[1]).save(folder / "other.png")
@@ -508,18 +513,11 @@ def test_commands_of_the_models_of_people(gpus, people, tmp_path, line):
 
 
 @pytest.mark.parametrize("amp", sweep([True, False], slow=[True]))
-@pytest.mark.parametrize("name", PEOPLE_CONFIGS)
-def test_a_training_step_of_the_models_of_people(gpus, data, masked_walk, tmp_path, name, amp):  # noqa: F811
+@pytest.mark.parametrize("name", WAITING)
+def test_a_training_step_of_the_models_of_people(gpus, data, tmp_path, name, amp):  # noqa: F811
     folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
-    for _, node in nodes(cfg):
-        if node.get("root") == "data/video":
-            node["root"] = str(masked_walk / "set")
-        if node["type"] == "datasets/figures":
-            node["poses"] = None
-        if node["type"] == "encoders/body_parts":
-            node["features"] = 128  # of the two layers of the tiny backbone
     record = gpus.run(waits_in_second_step, folder, cfg, tmp_path, "cuda:1", gpus=2)
-    assert list(record.operations) == [1]  # it may wait, since it reads the joints on the host
+    assert list(record.operations) == [1]
 
 
 def export_from_gpu(patch, file):

@@ -7,6 +7,7 @@ import numpy as np
 import torch
 from torch import nn
 
+import zoo
 from components.bottlenecks.peak import Peak
 from components.data.media.video_writer import write_video
 from components.data.students.examples import make_example, save_examples
@@ -62,6 +63,16 @@ def write_examples(file):
     centers = [(40, 60), (80, 50), (120, 70)]
     pairs = zip(draw(centers.__getitem__, 3), map(disc, centers))
     save_examples(Path(file), [make_example(f, np.float32(m), (0, 0, *SIZE)) for f, m in pairs])
+
+
+def write_masked_set(root):
+    """Prepare a clip of the animal, with its true masks."""
+    masks, centers = root.with_name(f"{root.name}_masks"), [(40 + 8 * t, 60) for t in range(8)]
+    masks.mkdir()
+    for t, center in enumerate(centers):
+        cv2.imwrite(str(masks / f"{t:05d}.png"), 255 * disc(center).astype(np.uint8))
+    clip = save_clip(root.with_suffix(".mp4"), draw(centers.__getitem__, len(centers)))
+    zoo.prepare(clip, root, masks=masks, size=64)
 
 
 class Colours(nn.Module):

@@ -14,6 +14,7 @@ import zoo
 from registry import PIPELINES, load_config
 from registry.build import build_model
 from registry.contract import Batch
+from tests.project.test_configs import small
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE
@@ -33,6 +34,7 @@ SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
 SAVED += ["finetuning", "flow_portraits", "discovery_pose", "discovery_student"]
+SAVED += ["factorized_people", "forecast_people"]
 
 
 def config(name):
@@ -59,6 +61,8 @@ def config(name):
         return load_config(name, {"image_size": 64})
     if name == "finetuning":  # keypoint-zoo fit derives it
         return finetuning_config(config("named_features"), load_recipe(None, {}))
+    if name.endswith("_people"):
+        return small(CONFIGS / f"{name}.py")
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     return load_config(CONFIGS / f"{name}.py")
