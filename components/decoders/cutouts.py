@@ -17,6 +17,7 @@ from components.ops.image.foreground_mask import dilate
 from components.ops.image.inpaint import push_pull
 from components.ops.warp import warp
 from components.rendering.bodies.anatomy import FOREARMS, HANDS, PARTS, THIGHS, TRUNK
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Motion, need
 from registry.ports import Ports
 from registry.roles import DECODERS
@@ -32,20 +33,6 @@ MIN_PIECE_SHARE = 0.3  # of a part's largest piece
 SHADOW_WIDTH = 3  # cells
 LOWER_ARMS = [*FOREARMS, *HANDS]
 IS_ON_TRUNK = [part.parent == TRUNK and index != TRUNK for index, part in enumerate(PARTS)]
-
-
-class Parts(NamedTuple):
-    """Where the P parts of the subjects of B pictures are.
-
-    Attributes:
-        shown: (B, P, h, w), the probability that a cell shows each.
-        shapes: (B, P, h, w), that it lies on each, whether that is hidden or not.
-        windows: (B, 2, 3), from these maps to their pictures.
-    """
-
-    shown: Tensor
-    shapes: Tensor
-    windows: Tensor
 
 
 class Cutout(NamedTuple):

@@ -11,7 +11,6 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.base_pipeline import RenderingPipeline
-from components.decoders.cutouts import Parts
 from components.ops.grid import at_least_float32, plane
 from components.ops.image import windows
 from components.ops.image.foreground_mask import dilate
@@ -24,6 +23,7 @@ from components.rendering.bodies.driving import ClipDriver, join_poses
 from components.rendering.bodies.finding import PersonFinder
 from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs, Pose, as_encoding, need, nested
 from registry.findings import Finding, warn
 from registry.protocols import (
@@ -86,7 +86,7 @@ class Articulated(RenderingPipeline):
     """
 
     connect_parts = None
-    frozen_parts = ("encoder", "instance_detector")
+    frozen_parts: tuple[str, ...] = ("encoder", "instance_detector")
     critic_parts = ()
     main_group = "parts"
     layer_names = ("mask", "foreground", "background")
@@ -173,8 +173,9 @@ class Articulated(RenderingPipeline):
         Raises:
             ValueError: one of them shows nobody; the message calls it ``where``.
         """
-        poses = [self._make_finder().find(picture) for picture in pictures.split(1)]
-        if any(pose is None for pose in poses):
+        found = map(self._make_finder().find, pictures.split(1))
+        poses = [pose for pose in found if pose is not None]
+        if len(poses) < len(pictures):
             raise ValueError(NOBODY.format(where=where))
         return join_poses(poses)
 

@@ -197,7 +197,9 @@ class PoseForecast(Articulated):
         path = _interpolate(future, interval * torch.arange(1, steps + 1))
 
         masks = torch.cat([_draw_mask(each, clip) for each in poses])
-        masks = dilate(masks, round(MARGIN * masks.shape[-2] * float(pose.extra["window"][0, 1, 1])))
+        masks = dilate(
+            masks, round(MARGIN * masks.shape[-2] * float(pose.extra["window"][0, 1, 1]))
+        )
         reveal = partial(context_background, clip[None], masks[None])
         render = self._make_renderer(clip[-1:], pose, reveal)
         for state in path:

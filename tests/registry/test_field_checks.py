@@ -143,8 +143,9 @@ def test_every_field_a_loss_reads_must_be_filled(name):
         class Less:
             fills = Pipeline.fills - {field}
 
+        rest = {name for name in batch if f"batch.{name}" != field}  # an output may share its name
         with pytest.raises(ConfigError) as caught:
-            check_all(Less, {"some": loss}, batch - {field.removeprefix("batch.")})
+            check_all(Less, {"some": loss}, rest)
         if field == "batch.poses":
             continue  # without them the pipeline does not read the prior, which is told first
         place = field.replace("batch.", "Batch.") if "batch." in field else f"Outputs.{field}"

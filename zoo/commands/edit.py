@@ -49,7 +49,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--subject", **SUBJECT_OPTION)
     layer_option = dict(LAYER_OPTION)
     layer_option["choices"] += ("subject", "all")  # only a picture can be transparent
-    parser.add_argument("--layer", **layer_option)
+    layer_option["help"] = "what to write, of a model with layers: %(choices)s; default: render"
+    parser.add_argument("--layer", metavar="LAYER", **layer_option)
     parser.add_argument("--device", **DEVICE_OPTION)
 
 

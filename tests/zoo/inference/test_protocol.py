@@ -122,7 +122,7 @@ def test_the_defaults_stay_those_of_the_models_that_store_none():
     added = {"min_presence", "max_faint_frames", "fallback_score_ratio", "max_worse_zooms"}
     added |= {"same_crop_distance", "bilinear_crops", "clear_keypoint_score", "scenery_tolerance"}
     added |= {"tta_rotation_step", "own_zoom_score_ratio", "zoom_frame_interval"}
-    added |= {"min_relative_score", "clear_zoom_score"}
+    added |= {"min_relative_score", "clear_zoom_score", "min_keypoint_score"}
     added |= {"flow_interval", "flow_side", "max_flow_error", "max_flow_misses"}
     text = json.dumps({k: v for k, v in asdict(PredictThresholds()).items() if k not in added})
     assert hashlib.sha256(text.encode()).hexdigest()[:16] == "aeac4a7ea2136120"

@@ -174,11 +174,16 @@ def test_the_page_hides_a_missing_image_and_saves_a_layer_by_its_name(clip):
     editor = Editor(MODEL, [clip / "00.png"])
     with opened(create_server(PAGE, editor.handle_request)) as page:
         page.select_option("#layer", "mask")
-        assert not page.locator("option[value=subject]").count()  # this model has no foreground
+        assert page.locator("option[value=subject]").count() == 1
         page.wait_for_selector("#result[data-name=mask]")
         with page.expect_download() as download:
             page.click("#save")
         assert download.value.suggested_filename == "mask.png"
+        state = page.evaluate("state") | {"layers": ["mask"]}  # of a model without a foreground
+        page.route("**/state", lambda route: route.fulfill(json=state))
+        page.reload()
+        page.wait_for_selector("option[value=mask]", state="attached")
+        assert not page.locator("option[value=subject]").count()
         page.route("**/state", lambda route: None)  # as if the subject were still being found
         page.reload()
         assert page.is_hidden("#result")
