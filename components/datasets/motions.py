@@ -46,7 +46,7 @@ PAIRS, LEGS = np.array([ANKLES, KNEES, WRISTS, ELBOWS]), np.array([ANKLES, KNEES
 SIDES = np.array([*PAIRS, HIPS, SHOULDERS])
 
 
-@DATASETS.register_module(NAME)
+@DATASETS.register_module("datasets/motions")
 class Motions(MapStyleDataset):
     """Windows of motion from random cameras, with the 15 joints of ``pipelines/articulated``.
 

@@ -13,7 +13,7 @@ from registry.io.atomic import atomic_write
 # What a run or `fit` replaces or removes, without asking who wrote it.
 REPLACED_FILES = (
     *("config.json", "metrics.json", "usual.json", "dashboards.json", "scalars.jsonl", "best.pth"),
-    *("curve.png", "keypoints.png", "held_out.gif", "training_frames.gif"),
+    *("curve.png", "keypoints.png", "held_out.gif", "training_frames.gif", "training.png"),
     *("plan.json", "next_frame.txt", "learning_curve.png", "suspect_labels.csv"),
 )
 KEPT = "{file} has the name of a file that this command may replace. Yours is kept as {copy}."

@@ -21,6 +21,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.cases import sweep
 from tests.support.journey.project import Project
 from tests.support.releases.comparison import compare_stages, record_stages, remove_outputs
 from tests.support.releases.draws import draw_project, list_parts
@@ -49,8 +50,7 @@ class Record:
     refusals: dict
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("version", COMMITS)
+@pytest.mark.parametrize("version", sweep(COMMITS, slow=list(COMMITS)[-1:]))
 def test_a_few_journeys_go_on_as_in_their_release(version, travel):
     compared = travel(version, LATER_RELEASE, FEW_SEED, FEW_EXAMPLES)
     assert set(compared) == {stage.__name__ for stage in STAGES}

@@ -29,6 +29,7 @@ from tests.support.tiny.component_arguments import (
     EXAMPLES,
     RELEASES,
 )
+from tests.support.tiny.people import write_motion
 from tests.support.tiny.students import write_examples
 
 NAMES = sorted(
@@ -67,6 +68,7 @@ def write_files():
     rows = "".join(f"walk/{n}.png,3,4,{10 + n},11\n" for n in range(3))
     Path("points.csv").write_text(f"file,head_x,head_y,tail_x,tail_y\n{rows}")
     write_examples("examples.npz")
+    write_motion("motion.npz")
     own_data("video", Path("walk"), None)
     box = {"image_id": 0, "bbox": [3, 4, 8, 7], "keypoints": [3, 4, 2, 10, 11, 2]}
     coco = {"images": [{"id": 0, "file_name": "frames/walk/1.png"}], "annotations": [box]}

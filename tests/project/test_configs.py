@@ -300,6 +300,8 @@ def small(path):
                 model["predictor"] |= {"width": 4, "posterior_width": 8}
             cfg["data"]["train"]["length"] = model["context"] + 2
         metrics.pop("lpips", None)  # slow; others have it, too
+    if "judge" in metrics.get("akd", {}):  # it would search these frames for a face, in vain
+        del metrics["akd"]
     for metric in metrics.values():
         if metric["type"] == "metrics/lpips":
             metric["trunk"] = "random"

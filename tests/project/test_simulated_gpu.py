@@ -506,7 +506,12 @@ def people(tmp_path_factory):
     return folder
 
 
-@pytest.mark.parametrize("line", PEOPLE_COMMANDS, ids=lambda line: "-".join(line.split()[:2]))
+@pytest.mark.parametrize(
+    "line",
+    # swap draws as edit does, and the other model predicts as every KeypointGAN does
+    sweep(PEOPLE_COMMANDS, slow=[PEOPLE_COMMANDS[0], *PEOPLE_COMMANDS[2:5]]),
+    ids=lambda line: "-".join(line.split()[:2]),
+)
 def test_commands_of_the_models_of_people(gpus, people, tmp_path, line):
     on_second_gpu(gpus, people, *line.replace("OUT", str(tmp_path / "out")).split())
     assert list(tmp_path.iterdir())

@@ -44,6 +44,7 @@ ARTICULATED = dict(
     compositor=dict(type="compositors/inpaint"),
     image_size=64,
 )
+POSE_MLP = dict(num_landmarks=15, context=2, horizon=2, width=8)
 HOURGLASS = dict(width=4, max_width=8, depth=2)
 # readers of datasets whose official layout tests/support/readers writes
 RELEASES = sorted(
@@ -309,6 +310,12 @@ EXAMPLES = {
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
     ),
     "pipelines/articulated": ARTICULATED,
+    "pipelines/pose_forecast": dict(
+        ARTICULATED, predictor=dict(type="predictors/pose_mlp", **POSE_MLP), context=2
+    ),
+    "predictors/pose_mlp": POSE_MLP,
+    "datasets/motions": dict(source="motion.npz", windows=4, context=3, steps=2),
+    "losses/joint_motion": dict(steps=2),
     **{name: {} for name in ("decoders/cutouts", "losses/body_parts", "motions/body_parts")},
     "pipelines/portrait": dict(
         encoder=dict(type="encoders/pretrained", **BACKBONE),
