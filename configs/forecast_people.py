@@ -4,7 +4,7 @@ Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and
 Images and Videos, ECCV 2020, section 4.3; forecast_kth.py has its own networks.
 Expects data/motion/motion.npz, recorded motion in 3D, as datasets/motions describes it. Gestures
 are generated. It sees no image, and downloads the backbones of factorized-people (135 MB).
-Hardware: one CPU core for seven minutes. This command trains it and publishes the entry:
+Hardware: one CPU core for about ten minutes. This command trains it and publishes the entry:
 python tools/zoo/make_entry.py forecast-people RECORDINGS
 Text differs: see factorized_people.py. The predictor is a perceptron, which sees 0.8 seconds
 relative to the body, and predicts as much at once.

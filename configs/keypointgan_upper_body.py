@@ -3,7 +3,7 @@
 Paper: Jakab et al., Self-supervised Learning of Interpretable Keypoints from Unlabelled Videos,
 CVPR 2020; it has no such row. No image is labelled in training, and none is real.
 Expects data/gestures, with pairs of frames and the poses of other figures.
-It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for 15 minutes.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for about ten minutes.
 This command generates the data, trains it and publishes the entry:
 python tools/zoo/make_entry.py keypointgan-upper-body .
 """

@@ -33,6 +33,11 @@ FAST_SPEED = 1.5  # metres per second; a clip of this speed is drawn twice as of
 MAX_STANDING_SPEED, MIN_STANDING_HEIGHT = 0.15, 0.95  # the second of the clip's usual height
 RESTING_SHARE = 0.2  # of the standing people do not gesture
 SIDE_VIEW_SHARE, FRONT_VIEW_SHARE, VIEW_NOISE = 0.55, 0.5, 0.3  # the last in radians
+PITCH = (0.05, 0.08)  # mean and standard deviation of the camera's, in radians
+STRETCH_NOISE = 0.06  # standard deviation of the factor of a person's width
+ENTERING_DISTANCES = (0.1, 1.0)  # from the neck to the picture's side, in metres
+ERROR_DEGREES_OF_FREEDOM = 5  # of the t distribution of a detector's errors
+USUAL_HEIGHT_PERCENTILE = 90
 DISTANCES = (4.0, 20.0)  # of the camera, in metres
 METRES_PER_UNIT = 1.5  # so an image that is 2 high shows 3 metres
 WAIST_UP_SHARE, SHORT_SHARE, ENTERING_SHARE = 0.15, 0.6, 0.3
@@ -162,13 +167,13 @@ class Motions(MapStyleDataset):
         if rng.random() < ENTERING_SHARE:  # a side of the picture is behind the person
             x = xy[: self._context, :, 0]
             x = x * np.sign(x[-1, NECK] - x[0, NECK])
-            shown[: self._context] *= x >= x[-1, NECK] - rng.uniform(0.1, 1.0)
+            shown[: self._context] *= x >= x[-1, NECK] - rng.uniform(*ENTERING_DISTANCES)
         return shown
 
     def _detect(self, xy: Array, confidence: Array, rng: Rng) -> tuple[Array, Array]:
         """Return joints (T, 15, 2) and confidences (T, 15) with the errors of a detector."""
         seen, level = xy[: self._context], rng.random()
-        errors = level * self._noise * rng.standard_t(5, seen.shape)
+        errors = level * self._noise * rng.standard_t(ERROR_DEGREES_OF_FREEDOM, seen.shape)
         errors[:, PAIRS] *= LIMB_NOISE
         is_confused = rng.random((len(seen) - 1, *SIDES.shape, 1)) < level**2 * CONFUSED_SHARE
         errors[:-1, SIDES] += is_confused * (seen[:-1, SIDES[:, ::-1]] - seen[:-1, SIDES])
@@ -213,7 +218,7 @@ def _measure_speeds(clip: Array) -> Array:
 def _find_standing(clip: Array) -> Array:
     """Return the upright and resting poses (N, 15, 3) of a clip, turned so that x is their left."""
     heights = clip[:, NECK, 1] - clip[:, ANKLES, 1].max(axis=1)
-    is_upright = heights > MIN_STANDING_HEIGHT * np.percentile(heights, 90)
+    is_upright = heights > MIN_STANDING_HEIGHT * np.percentile(heights, USUAL_HEIGHT_PERCENTILE)
     poses = clip[is_upright & (_measure_speeds(clip) < MAX_STANDING_SPEED)]
     left = poses[:, SHOULDERS[1]] - poses[:, SHOULDERS[0]]
     return _turn(poses, -np.arctan2(left[:, 2], left[:, 0])[:, None])
@@ -236,8 +241,8 @@ def _film(joints: Array, now: int, rng: Rng) -> Array:
     elif rng.random() < FRONT_VIEW_SHARE:
         yaw = rng.normal(0, VIEW_NOISE)
     x, y, z = np.moveaxis(_turn(joints, yaw - np.arctan2(left[2], left[0])), -1, 0)
-    pitch, distance = rng.normal(0.05, 0.08), log_uniform(rng, *DISTANCES)
+    pitch, distance = rng.normal(*PITCH), log_uniform(rng, *DISTANCES)
     y, z = y - pitch * z, z + pitch * y
     nearness = distance / np.maximum(distance - z, 1)
-    stretch = rng.normal(1, 0.06) * rng.choice((-1, 1))  # the mirror image moves as well
+    stretch = rng.normal(1, STRETCH_NOISE) * rng.choice((-1, 1))  # the mirror image moves as well
     return np.stack((stretch * x * nearness, -y * nearness), axis=-1)

@@ -20,7 +20,7 @@ class JointMotion(nn.Module):
     """Absolute error of ``weighted`` states, weighted by the predicted and the true confidence.
 
     Args:
-        steps: the last so many steps count; those of ``pipelines/forecast``.
+        steps: the last so many steps count; those that a forecasting pipeline predicts.
         pose: weight of the error relative to the body. Without it, the uncertain place of a walker
             would hide the motion of the legs.
         weight: loss weight.
@@ -38,7 +38,7 @@ class JointMotion(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         predicted, target = (
-            at_least_float32(need(outputs, name, "pipelines/forecast")[:, -self.steps :])
+            at_least_float32(need(outputs, name, "pipelines/pose_forecast")[:, -self.steps :])
             for name in self.reads
         )
         weights = predicted[..., 2:].detach() * target[..., 2:]

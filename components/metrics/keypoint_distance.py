@@ -22,6 +22,10 @@ from registry.roles import METRICS
 
 # A judge is a finished model, which only the zoo can load. It is imported if a config names one.
 JUDGE_CLASS = "zoo.evaluation.judge:Judge"
+NOTHING_FOUND = (
+    "AKD is not scored, since {judge} finds no point in any true frame. Set "
+    "evaluate.metrics.akd.judge to a model of your subject, or evaluate.metrics.akd=None."
+)
 MISSED_SHARE = 0.25  # of the height; or else a render would gain from hiding its worst points
 
 
@@ -39,13 +43,14 @@ class KeypointDistance(ImageScore):
         judge: a model of named points, as ``zoo.load`` takes it: ``named-person-v2`` for bodies, or
             ``flow-portraits`` for faces. The result names it. A point that it misses in the render
             is not left out, but counts as a distance of a quarter of the picture's height.
+            Each of the following takes its place, so that a child config need not remove it.
         detector: alternatively, the evaluation network, a bottleneck (from a plugin) that takes
             images (B, 3, H, W) in [0, 1]; a ``score`` of 0 means that a point was not found.
         encoder, bottleneck: alternatively, those of a pipeline trained here.
         weights: checkpoint of that pipeline, which finds all its points in every image.
 
     Raises:
-        ConfigError: not exactly one kind of detector is given, or the checkpoint does not fit.
+        ConfigError: no detector is given, or two are, or the checkpoint does not fit.
     Source: fomm sec 4; monkeynet sec 4; lee table 1
     Differs: a target without points is left out (the official script stops there)
     """
@@ -64,6 +69,8 @@ class KeypointDistance(ImageScore):
     ) -> None:
         modules = {"encoder": encoder, "bottleneck": bottleneck}
         provided = [value is not None for value in (*modules.values(), weights)]
+        if detector is not None or any(provided):
+            judge = None
         ways = (judge is not None, detector is not None, any(provided))
         if sum(ways) != 1 or any(provided) is not all(provided):
             raise ConfigError(
@@ -115,11 +122,13 @@ class KeypointDistance(ImageScore):
         names = np.repeat(self.names, table.shape[1])
         difference, distance, missing = table.reshape(-1, 3).T
         has_target, compared = np.isfinite(missing), np.isfinite(difference)
-        if not has_target.any() and self._judge is None:  # a judge must not cost a run its L1
+        if not has_target.any() and self._judge is None:
             raise ValueError(
                 "metrics/keypoint_distance: the detector finds no point in any true frame; "
                 "evaluate on images it was trained for, or use another detector."
             )
+        if not has_target.any() and self.detector is not _find_nothing:  # the run keeps its L1
+            show(Finding("judge_finds_nothing", NOTHING_FOUND, judge=self._judge))
         row: dict[str, Any] = {"value": math.nan, "interval": [math.nan] * 2, "n": 0, "extra": {}}
         if compared.any():
             row = summarize(difference[compared], names[compared].tolist())

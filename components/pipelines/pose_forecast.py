@@ -46,7 +46,7 @@ from registry.roles import PIPELINES
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor
 
-MIN_POSES = 2
+MIN_STATES = 2  # which show a motion
 MARGIN = 0.04  # of the crop around a person; what the mask misses within it is removed too
 # In states: over how many the camera's zoom is measured, and after how many it has slowed to 1/e.
 ZOOM_SPAN, ZOOM_DECAY = 3, 15
@@ -162,18 +162,30 @@ class PoseForecast(Articulated):
         predicted = predictor(states[:, : self.context], steps)[:, -steps:]
         return Outputs(states=predicted, true_states=states[:, self.context :])
 
-    def choose_frames(self, fps: float) -> tuple[int, int]:
-        """Return the stride at which it looks at a clip, and how many last frames that spans."""
+    def choose_frames(self, fps: float) -> tuple[int, int, int]:
+        """Return the stride at which it looks at a clip, and the least and most frames it spans."""
         stride = max(int(fps / self.frame_rate), 1)
-        return stride, stride * math.ceil((self.context - 1) * fps / self.frame_rate / stride) + 1
+        spacing = stride * self.frame_rate / fps
+        least, most = (_count_frames(each, spacing) for each in (MIN_STATES, self.context))
+        return stride, stride * (least - 1) + 1, stride * (most - 1) + 1
 
     @torch.no_grad()
     def forecast(self, frames: Tensor, steps: int, fps: float | None = None) -> Tensor:
         """Predict the frames that follow clips of ``fps`` frames a second, by default frame_rate.
 
         Shapes:
-            (B, T, 3, H, W) in [0, 1], with any T from 2 -> (B, steps, 3, H, W)
+            (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
+
+        Raises:
+            ValueError: the frames have another shape or type, or span less than 1 / frame_rate.
         """
+        if frames.ndim != 5 or frames.shape[2] != 3 or not frames.is_floating_point():
+            raise ValueError(
+                f"frames of the shape {tuple(frames.shape)} and the type {frames.dtype} cannot be "
+                "forecast. Give floats in [0, 1] of the shape (clips, frames, 3, height, width)."
+            )
+        if steps < 1:
+            raise ValueError(f"steps={steps} must be at least 1.")
         return torch.stack(list(self.iter_forecast(frames, steps, frames[:, -1], fps=fps)), dim=1)
 
     @torch.no_grad()
@@ -188,7 +200,12 @@ class PoseForecast(Articulated):
         if fps is not None and not fps > 0:
             raise ValueError(f"fps={fps} must be above 0.")
         interval = self.frame_rate / (fps or self.frame_rate)  # of frames, in states
-        count = math.ceil((self.context - 1) / (interval * stride)) + 1
+        if frames.shape[1] < (least := _count_frames(MIN_STATES, interval * stride)):
+            raise ValueError(
+                f"the clip is too short to show a motion. Give at least {least} frames, not "
+                f"{frames.shape[1]}."
+            )
+        count = _count_frames(self.context, interval * stride)
         clips = torch.cat((frames[:, -count:-1], last[:, None]), dim=1)
         each = [self._iter_frames(clip, steps, interval, stride) for clip in clips]
         yield from map(torch.cat, zip(*each))
@@ -199,7 +216,7 @@ class PoseForecast(Articulated):
         if poses := self._follow(clip):
             earlier = clip[: len(clip) - len(poses) + 1]
             poses = [*trace_entrance(earlier, poses[0], _draw_mask(poses[0], clip)), *poses]
-        if len(poses) < MIN_POSES:
+        if len(poses) < _count_frames(MIN_STATES, interval * stride):
             warn(NOBODY, stacklevel=3)
             yield from [clip[-1:]] * steps
             return
@@ -240,6 +257,11 @@ class PoseForecast(Articulated):
             poses.append(pose)
             pose = finder.find_near(clip[earlier : earlier + 1], pose)
         return [each for each in (pose, *poses[::-1]) if each is not None]
+
+
+def _count_frames(states: int, spacing: float) -> int:
+    """Return how many frames span so many states, if they lie ``spacing`` states apart."""
+    return math.ceil((states - 1) / spacing) + 1
 
 
 def _draw_mask(pose: Landmarks, clip: Tensor) -> Tensor:

@@ -53,7 +53,8 @@ def measure_zoom(frames: Tensor) -> float:
 
 
 def _to_images(clip: Tensor) -> Array:
-    return (255 * clip).round().clamp(0, 255).byte().movedim(1, -1).contiguous().cpu().numpy()
+    frames = [(255 * frame).round().clamp(0, 255).byte() for frame in clip]  # they may be large
+    return torch.stack(frames).movedim(1, -1).contiguous().cpu().numpy()
 
 
 def _camera_moves(images: Array) -> bool:

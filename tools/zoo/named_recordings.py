@@ -100,13 +100,15 @@ def prepare_motion(raw: Path, out: Path) -> None:
     shutil.copyfile(raw / "motion.npz", out / "motion.npz")
 
 
+HOME_VIDEOS = (
+    "github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos, 23 clips at "
+    "5abac7693229; and github.com/intel-iot-devkit/sample-videos, "
+    "`one-by-one-person-detection.mp4` at 579788908228"
+)
 NAMED_RECORDINGS = {
     "mocap": Recording(
         folder="pose_prior_cmu",
-        source="mocap.cs.cmu.edu, 6,005 poses of 124 clips; "
-        "github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos, 23 clips at "
-        "5abac7693229; and github.com/intel-iot-devkit/sample-videos, "
-        "`one-by-one-person-detection.mp4` at 579788908228",
+        source=f"mocap.cs.cmu.edu, 6,005 poses of 124 clips; {HOME_VIDEOS}",
         licence="CMU's own for the poses, MIT for GMDCSA24 and CC-BY-4.0 for Intel's video",
         credit="figures drawn in the poses of the CMU Graphics Lab Motion Capture Database, clips "
         "of GMDCSA24 (Alam et al. 2024) and a sample video of Intel",
@@ -194,6 +196,6 @@ def _write_instances(file: Path, names: Sequence[str], rows: Sequence[tuple[str,
 NAMED_RECORDINGS["motion"] = replace(
     NAMED_RECORDINGS["mocap"],
     folder="motion_cmu",
-    source=NAMED_RECORDINGS["mocap"].source.replace("6,005 poses", "36,331 poses"),
+    source=f"mocap.cs.cmu.edu, 36,331 poses of 124 clips; {HOME_VIDEOS}",
     prepare=prepare_motion,
 )

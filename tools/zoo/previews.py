@@ -87,8 +87,9 @@ def draw_preview(model: Any, dataset: Any) -> Image.Image:
     panels = [Panel.blank(SIDE, SIDE) for _ in items]
     with torch.no_grad():
         if "states" in items[0]:
-            for panel, item in zip(panels, items):
-                states = torch.from_numpy(item["states"])[None]
+            for panel, index in zip(panels, indices):  # here, only the seed chooses the window
+                window = dataset.sample(index, np.random.default_rng(index))
+                states = torch.from_numpy(window["states"])[None]
                 future = model(Batch(states=states)).states[0, ..., :2].numpy()
                 centred = future - future[-1].mean(axis=0)
                 panel.pose((centred + 1) * SIDE / 2 - 0.5, model.limbs())

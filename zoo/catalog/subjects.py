@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from itertools import pairwise
+from string import digits
 
 from zoo.catalog.entry import Entry
 
@@ -62,7 +64,10 @@ def find_words(entry: Entry) -> set[str]:
     texts = [entry.name.rpartition("/")[2], entry.dataset, *replaced, task, entry.method]
     texts += [entry.paper.partition(" ")[0], *TASK_WORDS.get(task, ())]
     whole = {text.lower() for text in texts}
-    return whole | {word for text in whole for word in re.findall(r"[^\W_]+", text)}
+    parts = [re.findall(r"[^\W_]+", text) for text in whole]
+    pairs = {"-".join(pair) for words in parts for pair in pairwise(words)}  # such as upper-body
+    words = {word for each in parts for word in each}
+    return whole | pairs | words | {word.rstrip(digits) or word for word in words}  # voxceleb1
 
 
 def choose_task(entry: Entry) -> str:

@@ -22,6 +22,11 @@ DEFAULT_JUDGE = "named-person-v2"
 BASELINE = "unmoved picture"
 UNAVAILABLE = "AED and FID are unavailable, since no network for them comes with the library."
 RESIZED = "'{path}' has {size[0]} x {size[1]} pixels, and is resized to the size of the clip."
+OTHER_SHAPE = (
+    "'{path}' has {size[0]} x {size[1]} pixels, which is another shape than the clip's. The scores "
+    "mean something only if the animated picture was a frame of that clip."
+)
+MAX_ASPECT_ERROR = 0.02  # of the ratio of the sides; an encoder may round them
 SCORES = (  # protocol, unit, definition
     ("l1", "", "mean absolute difference of the colours, which range from 0 to 1"),
     ("akd", "px", "mean error of the coordinates that {judge} finds; a miss counts height / 4"),
@@ -49,7 +54,7 @@ def score_animation(
     first = _read_first(clip)
     firsts = {result: _read_first(result), picture or clip: _read_first(picture or clip)}
     notes = [
-        Finding("resized_animation", RESIZED, "note", path=path, size=image.shape[1::-1])
+        _describe_resizing(path, image, first)
         for path, image in firsts.items()
         if image.shape != first.shape
     ]
@@ -94,6 +99,13 @@ def _read_first(path: Path) -> Image:
     if (first := next(frames, None)) is None:
         raise ValueError(f"'{path}' has no frame. Give a video, a GIF or a folder of images.")
     return first
+
+
+def _describe_resizing(path: Path, image: Image, first: Image) -> Finding:
+    (height, width), (true_height, true_width) = image.shape[:2], first.shape[:2]
+    if abs(width * true_height / (height * true_width) - 1) > MAX_ASPECT_ERROR:
+        return Finding("other_shape", OTHER_SHAPE, path=path, size=(width, height))
+    return Finding("resized_animation", RESIZED, "note", path=path, size=(width, height))
 
 
 def _count_frames(result: Path, clip: Path) -> int:

@@ -183,6 +183,12 @@ def _data_of_frames(
         frames["fit"] = model.preprocess.to_record().get("fit", "stretch")
     if without_labels:
         return {"test": frames}
+    if (data.get("test") or {}).get("type") == "datasets/motions":
+        raise ConfigError(
+            f"this model is scored on recorded motion, and '{root}' has frames. Name a file of "
+            "motion with --cfg-options data.test.source=FILE, or watch the result of "
+            "`keypoint-zoo forecast`."
+        )
     metrics = parse_section(cfg, "evaluate").metrics.values()
     if any(metric["type"] in KEYPOINT_METRICS for metric in metrics):
         frames |= {"labelled_only": True, "pair": "same"}

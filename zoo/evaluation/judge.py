@@ -47,6 +47,10 @@ class Judge:
         xy = (2 * torch.from_numpy(pixels).to(images) + 1) / images.new_tensor(images.shape[:-3:-1])
         return Landmarks(xy=xy.nan_to_num() - 1, score=xy.isfinite().all(dim=-1).to(xy))
 
+    def __deepcopy__(self, memo: dict[int, Any]) -> Judge:
+        """Return itself: a metric is copied for each baseline, and all judge the same frames."""
+        return self
+
     @cached_property
     def _model(self) -> Any:
         model = load(self._ref, device=best_device())

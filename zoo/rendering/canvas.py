@@ -97,7 +97,7 @@ class Drawing:
         """Return images as (B, 3, H, W) in [0, 1], on the model's device and in its dtype."""
         parameter = next(self._model.parameters())
         batch = torch.from_numpy(np.stack(images)).to(parameter.device)
-        return batch.permute(0, 3, 1, 2).to(parameter.dtype) / 255
+        return batch.permute(0, 3, 1, 2).to(parameter.dtype, copy=True).div_(255)
 
     def forecast(
         self, context: Sequence[Image], canvas: Canvas, steps: int, **options: Any

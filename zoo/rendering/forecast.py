@@ -10,7 +10,7 @@ from typing import Any
 
 from components.data.media.displayed import iter_displayed
 from components.layers.condition import Choice, find_condition
-from components.pipelines.pose_forecast import MIN_POSES, PoseForecast
+from components.pipelines.pose_forecast import PoseForecast
 from components.visualization.images import BORDER_COLOURS
 from registry.errors import ConfigError
 from registry.protocols import Forecasts
@@ -68,9 +68,9 @@ def forecast(
         raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
     options: dict[str, Any] = {} if layer is None else {"condition": layer.parse(condition, 1)}
     drawing, fps = Drawing(model, ref, box), DrivingVideo(clip).fps
-    stride, most, least = 1, model.frames, model.frames
+    stride, least, most = 1, model.frames, model.frames
     if isinstance(model, PoseForecast):  # it sees a time, whatever the frame rate
-        stride, most, least = *model.choose_frames(fps), MIN_POSES
+        stride, least, most = model.choose_frames(fps)
         options |= {"fps": fps, "stride": stride}
     context = list(deque(iter_displayed(clip, background=drawing.background), maxlen=most))
     if len(context) < least:

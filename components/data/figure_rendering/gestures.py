@@ -27,6 +27,9 @@ POSE_NOISE_DEG = 14
 FREE_SHARE = 0.15  # of the gestures swing between any two of these poses
 ONE_ARM_SHARE = 0.15
 PHASE_NOISE = 0.12  # radians of the phase's random walk in a second
+LAG_NOISE = 0.1  # radians between the phases of the arms
+# Ranges of the exponent of a swing. Above 1, an arm rests at its first pose, as between punches.
+EXPONENTS, ALTERNATING_EXPONENTS = (0.7, 1.4), (0.7, 2.0)
 
 
 def swing_arms(times: Array, rng: Rng) -> Array:
@@ -42,9 +45,10 @@ def swing_arms(times: Array, rng: Rng) -> Array:
     drift = PHASE_NOISE * np.sqrt(np.diff(times, prepend=times[0]))
     phase = 2 * np.pi * (times / log_uniform(rng, *periods) + rng.random())
     phase = phase + np.cumsum(drift * rng.standard_normal(len(times)))
-    phases = phase[:, None] + (0, np.pi * (rng.random() < alternating) + rng.normal(0, 0.1))
-    # An exponent above 1 lets an arm rest at its first pose, as between two punches.
-    shares = ((1 - np.cos(phases)) / 2) ** log_uniform(rng, 0.7, 2.0 if alternating > 0.5 else 1.4)
+    lag = np.pi * (rng.random() < alternating) + rng.normal(0, LAG_NOISE)
+    phases = phase[:, None] + (0, lag)
+    exponents = ALTERNATING_EXPONENTS if alternating > 0.5 else EXPONENTS
+    shares = ((1 - np.cos(phases)) / 2) ** log_uniform(rng, *exponents)
     if rng.random() < ONE_ARM_SHARE:
         shares[:, rng.integers(2)] = 0
 

@@ -46,6 +46,8 @@ def test_an_unknown_subject_names_the_known_ones():
         ("kth", {"forecast-kth", "forecast-people"}, "factorized-people"),
         ("forecast", {"forecast-people", "savp-bair"}, "factorized-kth"),
         ("animation", {"factorized-people", "fomm-vox"}, "named-person-v2"),
+        ("VoxCeleb", {"fomm-vox", "x2face-vox"}, "fomm-taichi"),
+        ("upper-body", {"keypointgan-upper-body"}, "keypointgan-h36m"),
         ("jakab", {"keypointgan-h36m", "imm-celeba"}, "fomm-vox"),
     ],
 )

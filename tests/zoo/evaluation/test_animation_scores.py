@@ -12,6 +12,7 @@ import zoo
 from components.data.rodents.scenes import Scene
 from registry.contract import Batch, Outputs
 from registry.errors import ConfigError
+from tests.support.paths import ROOT
 from zoo.cli import main
 
 JUDGE, SIDE, STEP = "named-rodent-v2", 128, 6
@@ -102,3 +103,33 @@ def test_a_run_without_the_judges_backbone_loses_only_that_score(monkeypatch, ca
     metric.update(Outputs(render=images), Batch(target=images))
     assert np.isnan(metric.compute()["value"])
     assert "AKD is not scored: the backbone is not in the cache" in capsys.readouterr().err
+
+
+def test_the_detector_of_a_child_config_replaces_the_inherited_judge(tmp_path):
+    child = tmp_path / "child.py"
+    child.write_text(
+        f"_base_ = {str(ROOT / 'configs/fomm_vox.py')!r}\n"
+        "evaluate = dict(metrics=dict(akd=dict(detector=dict(type='bottlenecks/peak'))))\n"
+    )
+    node = registry.load_config(child)["evaluate"]["metrics"]["akd"]
+    metric = registry.build(node, "evaluate.metrics.akd", "metrics")
+    assert isinstance(metric.detector, registry.BOTTLENECKS.get("bottlenecks/peak"))
+
+
+@pytest.mark.slow
+def test_a_judge_that_finds_nothing_says_so(capsys):
+    node = {"type": "metrics/keypoint_distance", "judge": JUDGE}
+    metric, images = registry.build(node, "akd", "metrics"), torch.ones(1, 3, SIDE, SIDE)
+    metric.update(Outputs(render=images), Batch(target=images))
+    assert np.isnan(metric.compute()["value"])
+    assert "evaluate.metrics.akd=None" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_picture_of_another_shape_than_the_clip_is_doubted(clip, mouse, capsys):
+    cv2.imwrite("other.png", mouse[: SIDE // 2])
+    assert (
+        main(["evaluate", "clip", "--clip", "clip", "--picture", "other.png", "--judge", JUDGE])
+        == 0
+    )
+    assert "another shape than the clip's" in "".join(capsys.readouterr())

@@ -73,6 +73,21 @@ def test_it_has_the_weights_of_factorized_people_and_warns_of_an_empty_clip():
         assert torch.equal(model.forecast(wall, 3), wall)
 
 
+def test_frames_that_cannot_show_a_motion_are_refused(clips, tmp_path, capsys):
+    write_video(tmp_path / "clip.mp4", clips["draw_walker"](0, SIZE, 4, 60), 60)
+    words = ["forecast", "forecast-people", tmp_path / "clip.mp4", "--out", tmp_path / "next.mp4"]
+    assert main([str(word) for word in words])
+    assert "has 4 frames, but forecast-people must see 5" in capsys.readouterr().err
+    assert main(["evaluate", "forecast-people", "--data", str(tmp_path / "clip.mp4")])
+    assert "scored on recorded motion" in capsys.readouterr().err
+    model, frames = zoo.load("forecast-people"), torch.zeros(1, 2, 3, 64, 80)
+    with pytest.raises(ValueError, match="Give at least 3 frames, not 2"):
+        model.forecast(frames, 3, fps=30)
+    for wrong in (frames[0], frames.byte(), frames.movedim(2, -1)):
+        with pytest.raises(ValueError, match=r"Give floats in \[0, 1\] of the shape"):
+            model.forecast(wrong, 3)
+
+
 def test_keypointgan_finds_an_upper_body_in_a_wide_picture_and_warns_without_one(clips):
     model = zoo.load("keypointgan-upper-body")
     image = np.pad(clips["draw_person"](0, 192, 1, True)[0], ((0, 0), (70, 70), (0, 0)), "edge")

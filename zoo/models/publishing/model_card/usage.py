@@ -47,6 +47,10 @@ found.centers, found.sides, found.scores  # of a square crop around each animal,
 drawn = model.rasterizer(Landmarks(xy=torch.zeros(1, {count}, 2)))  # yours: (x, y) in [-1, 1]
 model.bottleneck(drawn).xy  # read back from the drawing: (1, {count}, 2)
 """,
+    "pipelines/pose_forecast": """\
+frames = torch.zeros(1, 20, 3, 120, 160)  # yours: consecutive, RGB in [0, 1], any size
+model.forecast(frames, 10, fps=30)  # (1, 10, 3, 120, 160) in [0, 1]
+""",
     "pipelines/portrait": """\
 picture = draw_face(256, skin=(120, 80, 60))  # yours: RGB, any size
 frames = [draw_face(256, mouth=t / 4) for t in range(5)]  # yours: a clip of someone who speaks
@@ -58,6 +62,7 @@ USAGE_IMPORTS = {
     "pipelines/portrait": (
         "import zoo\nfrom components.data.generated.face_drawing import draw_face"
     ),
+    "pipelines/pose_forecast": "import torch\n\nimport zoo",
     "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",
 }
 FINDER_DOWNLOADS = {
@@ -102,20 +107,36 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
 
 
 def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
-    """Return the paragraphs on crops; '' for a model that was trained on whole frames."""
-    if config["architecture"]["type"] == "pipelines/student":
+    """Return the commands and the advice on crops; '' for a model of whole frames."""
+    name, pipeline = shlex.quote(single_line(reference)), config["architecture"]["type"]
+    if pipeline == "pipelines/student":
         return (
             "This model finds the subject that it was taught in whole frames, and gives its points "
             "and its mask. It needs no other network, and says where it does not see that "
-            f"subject:\n\n```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} "
+            f"subject:\n\n```bash\nkeypoint-zoo predict {name} "
             "clip.mp4 --out results\n```\n\n"
             "`model.predict` and an exported file take only square crops around the subject. In "
+            "Python, use `zoo.predict`:\n\n"
+        )
+    if pipeline == "pipelines/pose_forecast":
+        return (
+            "This model finds the main person in whole frames, and continues their clip:\n\n"
+            f"```bash\nkeypoint-zoo forecast {name} clip.mp4 "
+            "--out next.mp4\n```\n\n"
+        )
+    if pipeline == "pipelines/articulated":
+        return (
+            "This model draws the person of a photograph in the poses of a clip. It also tracks "
+            "the joints of people:\n\n"
+            f"```bash\nkeypoint-zoo animate {name} photo.jpg clip.mp4 --out moved.mp4\n"
+            f"keypoint-zoo predict {name} clip.mp4 --out results\n```\n\n"
+            "`model.predict` and an exported file take only square crops around one person. In "
             "Python, use `zoo.predict`:\n\n"
         )
     if has_detector(config):
         return (
             "This model finds its subjects in whole frames, and tracks them in a video:\n\n"
-            f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 "
+            f"```bash\nkeypoint-zoo predict {name} clip.mp4 "
             "--out results\n```\n\n"
             "`model.predict` and an exported file take only square crops around one subject. In "
             "Python, use `zoo.predict`:\n\n"
@@ -138,7 +159,7 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
         "This model was trained on square crops around the subject, "
         f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
         f"whole frames, {advice}:\n\n"
-        f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4{option} "
+        f"```bash\nkeypoint-zoo predict {name} clip.mp4{option} "
         "--out results\n```\n\n"
         f"{downloads}{otherwise}, give it such crops:\n\n"
     )
