@@ -10,6 +10,7 @@ Legend: B batch, T time, K landmarks, S state dimensions.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 import torch
@@ -91,6 +92,25 @@ def from_states(states: Tensor, kind: StateType = "cholesky") -> tuple[Tensor, T
         l21.square() + l22.square() + MIN_EIGENVALUE,
     )
     return states[..., :2], torch.stack(rows, dim=-1).unflatten(-1, (2, 2))
+
+
+def keep_grounded(seen: Tensor, future: Tensor, feet: Sequence[int], max_rise: float) -> Tensor:
+    """Lower the future states in which a body floats, as that of an unfamiliar motion may.
+
+    Args:
+        seen, future: ``weighted`` states (T, K, 3) with T from 2, and those that follow (S, K, 3).
+        feet: the landmarks that stand on the ground. Unless one is seen last, nothing changes.
+        max_rise: in heights of the body, how far they may rise above where their trend leads.
+    """
+    is_seen = seen[-1, :, 2] > 0
+    if not is_seen[list(feet)].any():
+        return future
+    ground, lowest = (each[:, list(feet), 1].amax(dim=1) for each in (seen, future))
+    trend = ((ground[-1] - ground[0]) / (len(seen) - 1)).clamp_max(0)  # y points down
+    height = ground[-1] - seen[-1, is_seen, 1].min()
+    steps = torch.arange(1, len(future) + 1, device=future.device)
+    excess = (ground[-1] + trend * steps - max_rise * height - lowest).clamp_min(0)
+    return future + excess[:, None, None] * future.new_tensor((0, 1, 0))
 
 
 def constant_velocity(states: Tensor, steps: int) -> Tensor:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, ClassVar
 
 import torch
 from torch import Tensor
@@ -86,7 +86,7 @@ class Articulated(RenderingPipeline):
     """
 
     connect_parts = None
-    frozen_parts: tuple[str, ...] = ("encoder", "instance_detector")
+    frozen_parts: ClassVar[tuple[str, ...]] = ("encoder", "instance_detector")
     critic_parts = ()
     main_group = "parts"
     layer_names = ("mask", "foreground", "background")

@@ -14,7 +14,7 @@ from torch import Tensor, nn
 from components.ops.flip_order import flip_order
 from components.ops.grid import plane
 from components.ops.image.foreground_mask import dilate
-from components.ops.landmark_states import constant_velocity
+from components.ops.landmark_states import constant_velocity, keep_grounded
 from components.ops.warp import warp
 from components.pipelines.articulated import Articulated, to_picture
 from components.rendering.bodies.anatomy import (
@@ -51,10 +51,12 @@ MARGIN = 0.04  # of the crop around a person; what the mask misses within it is 
 # In states: over how many the camera's zoom is measured, and after how many it has slowed to 1/e.
 ZOOM_SPAN, ZOOM_DECAY = 3, 15
 MIN_ZOOM = 0.002  # per state; less is not told from a camera that shakes
+MAX_RISE = 0.1  # of a body's height, by which a runner's feet leave the ground
 NOBODY = Finding(
     "no_person",
     "no person is found in the last frames of the clip, so the forecast stands still. Give a clip "
-    "that ends with the head, the shoulders and the arms of one in view.",
+    "that ends with the head, the shoulders and the arms of one in view, or --box around one who "
+    "is small in the picture.",
 )
 
 
@@ -227,7 +229,8 @@ class PoseForecast(Articulated):
         ages = torch.arange(int((len(seen) - 1) * interval * stride) + 1).flip(0)
         context = _interpolate(seen, len(seen) - 1 - ages / (interval * stride))
         ahead = math.ceil(steps * interval)
-        future = torch.cat((seen[-1:], self._predict_both_ways(context, ahead)))
+        predicted = self._predict_both_ways(context, ahead)
+        future = torch.cat((seen[-1:], keep_grounded(context, predicted, ANKLES, MAX_RISE)))
         path = _interpolate(future, interval * torch.arange(1, steps + 1))
 
         masks = torch.cat([_draw_mask(each, clip) for each in poses])

@@ -7,6 +7,7 @@ import torch
 from components.data.figure_rendering.gestures import swing_arms
 from components.datasets.motions import METRES_PER_UNIT, Motions
 from components.losses.joint_motion import JointMotion
+from components.ops.landmark_states import keep_grounded
 from components.predictors.pose_mlp import PoseMlp
 from components.rendering.bodies.anatomy import JOINTS
 from registry.contract import Batch, Outputs
@@ -84,6 +85,18 @@ def test_exchanged_legs_and_unseen_joints_change_no_forecast(predictor, states):
 def test_a_short_context_counts_as_one_whose_beginning_is_unseen(predictor, states):
     states[:, :3] = 0
     torch.testing.assert_close(predictor(states[:, 3:], 3)[:, -3:], predictor(states, 3)[:, -3:])
+
+
+def test_a_forecast_rises_only_as_far_as_the_feet_have_been_rising():
+    standing = torch.tensor([[0.0, 1, 1], [0, 0, 1]])  # a foot, and the head above it
+    up, times = torch.tensor([0.0, -1, 0]), torch.arange(-2.0, 4)[:, None, None]
+    climbing = standing + 0.2 * times * up
+    seen, future = climbing[:3], climbing[3:]
+    assert torch.equal(keep_grounded(seen, future, [0], 0.1), future)
+    lowered = keep_grounded(standing.expand(3, -1, -1), future, [0], 0.1)
+    torch.testing.assert_close(lowered, (standing + 0.1 * up).expand(3, -1, -1))
+    waist_up = (standing * torch.tensor([[1, 1, 0], [1, 1, 1]])).expand(3, -1, -1)
+    assert torch.equal(keep_grounded(waist_up, future, [0], 0.1), future)
 
 
 def test_the_loss_leaves_out_unknown_joints(states):

@@ -20,6 +20,7 @@ from zoo.cli import main
 CUT = Finding("cut", "a cut at {frame}", frame=np.int64(3))
 
 
+@pytest.mark.promise("Findings and warnings")
 def test_a_warning_carries_its_finding_and_names_its_caller():
     with pytest.warns(zoo.KeypointZooWarning, match="^a cut at 3$") as caught:
         warn(CUT)

@@ -101,7 +101,7 @@ def _format_configs() -> Iterator[str]:
     yield from _format_pairs(recommended.RECOMMENDED_CONFIGS.items())
     yield from ("", recommended.NAMING)
     yield from _format_pairs(recommended.SUFFIXES.items())
-    yield from (recommended.OTHER_SUFFIXES, "")
+    yield ""
 
 
 def _format_models(entries: Sequence[Entry]) -> Iterator[str]:

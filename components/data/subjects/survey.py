@@ -78,6 +78,8 @@ class Survey:
         main = sightings[0] if sightings else None
         if not (main and main.is_clear) and (boxes := self._find_cue_boxes(keyframes)):
             main = next((row for row in sightings if _agrees(row, boxes)), None)
+            if main is None and _is_crowd(frames, boxes):
+                main = next(row for row in sightings if row.is_sure)
             if main is None:
                 # the largest is likeliest to be whole, but may include a neighbour
                 ranked = sorted(boxes.items(), key=lambda item: _area(item[1]))
@@ -240,8 +242,21 @@ def _repeats(row: _Sighting, better: _Sighting) -> bool:
 
 
 def _agrees(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
-    nearest = min(cue_boxes, key=lambda frame: abs(frame - row.frame))
-    return share_inside(cue_boxes[nearest], row.detection.box) >= MIN_CUE_OVERLAP
+    return share_inside(_get_nearest(cue_boxes, row.frame), row.detection.box) >= MIN_CUE_OVERLAP
+
+
+def _is_crowd(frames: Sequence[Sequence[_Sighting]], cue_boxes: dict[int, Box]) -> bool:
+    """Return whether the cues' box holds several subjects in each frame, and so is not one."""
+
+    def is_held(row: _Sighting) -> bool:
+        box = _get_nearest(cue_boxes, row.frame)
+        return row.is_sure and share_inside(row.detection.box, box) >= MIN_CUE_OVERLAP
+
+    return all(sum(map(is_held, rows)) > 1 for rows in frames)
+
+
+def _get_nearest(boxes: dict[int, Box], frame: int) -> Box:
+    return boxes[min(boxes, key=lambda each: abs(each - frame))]
 
 
 def _find_others(rows: Sequence[_Sighting], main: _Sighting) -> list[_Sighting]:

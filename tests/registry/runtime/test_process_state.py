@@ -53,6 +53,7 @@ def read_settings():
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("callers_settings", "short_summaries")
+@pytest.mark.promise("Effects on your process")
 def test_training_changes_no_setting_of_its_caller(tmp_path):
     options = {"train.iterations": 1, "train.panels_every": 0, "data.workers": 1}
     cfg = load_config(write_config(tmp_path), options)

@@ -17,3 +17,4 @@ FOR_OTHER_LABS = ("named-person", "named-person-v2", "named-rodent", "named-rode
 PEOPLE_HOME = ("keypointgan-people-home", "factorized-people-home")
 EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, *FOR_OTHER_LABS, *PEOPLE_HOME}
 EXPECTED |= {"named-treadmill", "flow-portraits", "factorized-upper-body", "factorized-people"}
+EXPECTED |= {"forecast-people", "keypointgan-upper-body"}

@@ -252,6 +252,11 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
             or (key.startswith("model.") and not _is_new_part(key, actual))
         )
     ]
+    for key in keys:  # a metric is removed as a whole
+        metric = ".".join(key.split(".")[:3])
+        if key.startswith("evaluate.metrics.") and _is_new_part(f"{metric}.", actual):
+            del options[key]
+            options[metric] = None
     # an option can replace a section, but not add a part, or remove a loss or an argument
     for section in ("model", "losses", "train"):
         if any(key.startswith(f"{section}.") for key in (*added, *removed)):

@@ -19,6 +19,7 @@ from components.detectors.motion import Motion
 from components.detectors.tracked import Tracked
 from components.layers.pretrained.object_detector import Detection
 from registry.errors import ConfigError
+from registry.subjects import UNKNOWN, Mask
 from tests.components.data.subjects.test_tracked import (
     DOG,
     LABELS,
@@ -132,6 +133,18 @@ def test_a_whole_subject_goes_before_one_that_the_border_cuts(person, dog, first
     image = cv2.imencode(".jpg", np.zeros((*SIZE[::-1], 3), np.uint8))[1]
     survey = Survey(Boxes(person=person, dog=dog), lambda *_: [None], lambda *_: 1.0)
     assert survey.find_candidates([Keyframe(0, range(1), SIZE, image)])[0].label == first
+
+
+@pytest.mark.parametrize(("neighbour_x", "first"), [(120, "person"), (210, UNKNOWN)])
+def test_a_group_that_stands_out_is_not_taken_for_one_object(neighbour_x, first):
+    image = cv2.imencode(".jpg", np.zeros((*SIZE[::-1], 3), np.uint8))[1]
+    moving = np.zeros(SIZE[::-1], np.uint8)
+    moving[:10] = 255  # a parked car, as the camera passes
+    detector = Boxes(person=(70, 30, 20, 50), dog=(neighbour_x, 60, 20, 20))
+    cue = Mask(np.full((8, 8), 255, np.uint8), (60, 0, 100, 100))
+    survey = Survey(detector, lambda *_: [cue], lambda *_: 1.0)
+    keyframe = Keyframe(0, range(1), SIZE, image, moving=moving)
+    assert survey.find_candidates([keyframe])[0].label == first
 
 
 def leaves(t):
