@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import torch
 from torch import Tensor, nn
@@ -15,6 +15,7 @@ from components.ops.flip_order import flip_order
 from components.ops.grid import plane
 from components.ops.image.foreground_mask import dilate
 from components.ops.landmark_states import constant_velocity, keep_grounded
+from components.ops.stats.calibration import UNCALIBRATED
 from components.ops.warp import warp
 from components.pipelines.articulated import Articulated, to_picture
 from components.rendering.bodies.anatomy import (
@@ -73,8 +74,9 @@ class PoseForecast(Articulated):
         predictor: continues ``weighted`` states, as ``predictors/pose_mlp`` does.
         context: the most states that the predictor is given. A shorter clip gives fewer.
         frame_rate: states per second, as in training.
-        encoder, bottleneck, part_encoder, motion, decoder, compositor, instance_detector, settings:
-            as for ``pipelines/articulated``.
+        encoder, bottleneck, part_encoder, motion, decoder, compositor, instance_detector: as for
+            ``pipelines/articulated``.
+        image_size, calibration, min_mean_score, predict_thresholds, edges: likewise.
 
     Shapes:
         Batch with states (B, T, 15, 3) or frames (B, T, 3, H, W) -> Outputs with the states and the
@@ -100,9 +102,13 @@ class PoseForecast(Articulated):
         compositor: Compositor,
         predictor: Predictor,
         instance_detector: InstanceDetector | None = None,
+        image_size: int = 256,
+        calibration: tuple[float, float, float] = UNCALIBRATED,
+        min_mean_score: float = 0.0,
+        predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
+        edges: Sequence[tuple[int, int]] = (),
         context: int = 20,
         frame_rate: float = 25.0,
-        **settings: Any,
     ) -> None:
         super().__init__(
             encoder=encoder,
@@ -112,7 +118,11 @@ class PoseForecast(Articulated):
             decoder=decoder,
             compositor=compositor,
             instance_detector=instance_detector,
-            **settings,
+            image_size=image_size,
+            calibration=calibration,
+            min_mean_score=min_mean_score,
+            predict_thresholds=predict_thresholds,
+            edges=edges,
         )
         if predictor.state != "weighted":
             raise ValueError(

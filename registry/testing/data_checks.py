@@ -46,6 +46,10 @@ def check_dataset(dataset: Any, name: str) -> None:
         if protocol_mismatch(type(dataset), ImageDataset):  # a pose prior
             continue
         item = dataset.sample(index, np.random.default_rng(0))
+        if "states" in item and not {"frames", "target"} & set(item):  # motion without images
+            shape = (len(item["states"]), num_keypoints, np.shape(item["states"])[-1])
+            _require_array(name, "sample(...)['states']", item["states"], np.float32, shape)
+            continue
         image_fields = (
             ("frames",) if "frames" in item else ("target", "source")
         )  # clips have "frames"

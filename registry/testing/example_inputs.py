@@ -120,7 +120,11 @@ class Example:
         """Landmark states (B, T, K, S) in the predictor's parametrisation; T as in a clip."""
         predictor = getattr(self.part, "predictor", self.part)
         state_size = STATE_SIZES.get(getattr(predictor, "state", ""), 5)
-        return 0.9 * self.uniform(self._clip_length(), self.landmarks, state_size, low=-1)
+        count = find_entry(self.node.get("predictor", {}), "num_landmarks") or self.landmarks
+        states = 0.9 * self.uniform(self._clip_length(), count, state_size, low=-1)
+        if getattr(predictor, "state", "") == "weighted":
+            states[..., -1].abs_()  # a confidence
+        return states
 
     def warp(self) -> LinearWarp:
         return LinearWarp(torch.eye(2) + 0.1 * self.uniform(2, 2, low=-1))
