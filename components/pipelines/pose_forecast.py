@@ -29,6 +29,7 @@ from components.rendering.bodies.anatomy import (
 )
 from components.rendering.bodies.entering import trace_entrance
 from components.rendering.bodies.geometry import is_shown, place_pose
+from components.rendering.bodies.limits import measure_stray_legs
 from components.rendering.context_background import context_background, measure_zoom
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.findings import Finding, warn
@@ -53,6 +54,8 @@ MARGIN = 0.04  # of the crop around a person; what the mask misses within it is 
 ZOOM_SPAN, ZOOM_DECAY = 3, 15
 MIN_ZOOM = 0.002  # per state; less is not told from a camera that shakes
 MAX_RISE = 0.1  # of a body's height, by which a runner's feet leave the ground
+MAX_STRAY, MAX_SKIPPED = 0.04, 3  # a share of the legs' pixels, and a number of frames
+BORDER = 0.1  # of half the width; a joint so near the side may belong to a limb beyond it
 NOBODY = Finding(
     "no_person",
     "no person is found in the last frames of the clip, so the forecast stands still. Give a clip "
@@ -68,6 +71,7 @@ class PoseForecast(Articulated):
     It is a ``pipelines/articulated`` with a predictor, and only the predictor is trained. That can
     learn from states without images, such as those of ``datasets/motions``. Frames may have any
     size and rate. What lies behind the person comes from the earlier frames, where they show it.
+    If the legs are misread in the last frame, it starts from one of the three before.
     A camera that zooms goes on doing so, ever more slowly; one that pans stops.
 
     Args:
@@ -234,25 +238,28 @@ class PoseForecast(Articulated):
             return
         span = math.ceil(ZOOM_SPAN / (interval * stride))
         zoom = measure_zoom(clip[-1 - span :]) / (interval * stride)
-        clip, pose = clip[-len(poses) :], poses[-1]
+        skipped = _count_misread(poses[_count_frames(MIN_STATES, interval * stride) - 1 :])
+        clip = clip[-len(poses) :][: len(poses) - skipped]
+        poses = poses[: len(clip)]
+        pose, times = poses[-1], interval * (skipped * stride + torch.arange(1, steps + 1))
         seen = _to_states(poses, clip)
         ages = torch.arange(int((len(seen) - 1) * interval * stride) + 1).flip(0)
         context = _interpolate(seen, len(seen) - 1 - ages / (interval * stride))
-        ahead = math.ceil(steps * interval)
+        ahead = math.ceil((skipped * stride + steps) * interval)
         predicted = self._predict_both_ways(context, ahead)
         future = torch.cat((seen[-1:], keep_grounded(context, predicted, ANKLES, MAX_RISE)))
-        path = _interpolate(future, interval * torch.arange(1, steps + 1))
+        path = _interpolate(future, times)
 
         masks = torch.cat([_draw_mask(each, clip) for each in poses])
         crop_height = masks.shape[-2] * float(pose.extra["window"][0, 1, 1])
         holes = dilate(masks, round(MARGIN * crop_height))
         reveal = partial(context_background, clip[None], holes[None])
         render = self._make_renderer(clip[-1:], pose, reveal)
-        for step, state in enumerate(path, 1):
+        for time, state in zip(times.tolist(), path):
             xy = state[None, :, :2] / _get_axis_scales(pose)
             moved = place_pose(replace(pose, xy=xy), pose, None)
             image = need(render(moved), "render")
-            yield _continue_zoom(image, zoom, step * interval).clamp(0, 1).to(clip)
+            yield _continue_zoom(image, zoom, time).clamp(0, 1).to(clip)
 
     def _predict_both_ways(self, states: Tensor, steps: int) -> Tensor:
         """Return the mean of the futures (steps, K, 3) of states and of their mirror image."""
@@ -275,6 +282,16 @@ class PoseForecast(Articulated):
 def _count_frames(states: int, spacing: float) -> int:
     """Return how many frames span so many states, if they lie ``spacing`` states apart."""
     return math.ceil((states - 1) / spacing) + 1
+
+
+def _count_misread(poses: Sequence[Landmarks]) -> int:
+    """Return how many last poses to pass over for a recent one whose legs can be cut out."""
+    for count, pose in enumerate(poses[::-1][: MAX_SKIPPED + 1]):
+        if pose.xy[..., 0].abs().max() > 1 - BORDER:  # who enters is cut in earlier frames
+            break
+        if measure_stray_legs(pose) <= MAX_STRAY:
+            return count
+    return 0
 
 
 def _draw_mask(pose: Landmarks, clip: Tensor) -> Tensor:

@@ -51,7 +51,10 @@ def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
     nodes = dict(parse_section(cfg, "evaluate").metrics)
     metrics = build_initialized(nodes, "evaluate.metrics", "metrics")
     if not metrics:
-        raise ConfigError("evaluate.metrics is empty. Add at least one protocol.")
+        raise ConfigError(
+            "evaluate.metrics is empty. Add at least one protocol. To score what a model has "
+            "animated, run `keypoint-zoo evaluate VIDEO --clip CLIP`."
+        )
     return metrics  # type: ignore[no-any-return]
 
 

@@ -120,8 +120,7 @@ class Example:
         """Landmark states (B, T, K, S) in the predictor's parametrisation; T as in a clip."""
         predictor = getattr(self.part, "predictor", self.part)
         state_size = STATE_SIZES.get(getattr(predictor, "state", ""), 5)
-        count = find_entry(self.node.get("predictor", {}), "num_landmarks") or self.landmarks
-        states = 0.9 * self.uniform(self._clip_length(), count, state_size, low=-1)
+        states = 0.9 * self.uniform(self._clip_length(), self.landmarks, state_size, low=-1)
         if getattr(predictor, "state", "") == "weighted":
             states[..., -1].abs_()  # a confidence
         return states

@@ -114,7 +114,7 @@ ENTRIES = {
         split="It learned from 2,000 pairs of frames without labels, and from about 2,300 poses of "
         "other figures without their images. It is scored on further figures, with no regression.",
         failures=(
-            "Whole bodies, several people, and views from the side or from behind. "
+            "Whole or small bodies, several people, and views from the side or from behind. "
             "`factorized-people` handles more of these, and is more exact.",
             "Hands that are crossed or above the head. A joint outside the picture is put inside.",
             "It draws no picture: its decoder rebuilds features, and only serves its training.",
@@ -136,6 +136,7 @@ ENTRIES = {
             "about a second, gestures fade and walkers go straight on.",
             "A camera that pans. The background and all other people stand still, and a "
             "shadow stays in its place.",
+            "A walker's foot or hand may come loose, and a person who bends may rise a little.",
             "All that `factorized-people` cannot draw, such as a turn, a skirt or a held object.",
         ),
     ),

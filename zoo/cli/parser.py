@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Iterable, Sequence
+from itertools import pairwise
 from typing import Any, NoReturn
 
 from zoo.cli.output import UsageError
@@ -63,7 +64,12 @@ class Parser(argparse.ArgumentParser):
                     flag for flag, action in actions.items() if action.help != argparse.SUPPRESS
                 ]
                 self.error(f"there is no option {name}.{suggest(name, visible)}")
-        return tokens
+        return [part for pair in pairwise(["", *tokens]) for part in self._split_box(*pair)]
+
+    def _split_box(self, flag: str, value: str) -> list[str]:
+        """Let an option of four numbers take them with commas too, as --subject does."""
+        action = self._option_string_actions.get(flag)
+        return value.split(",") if action is not None and action.nargs == 4 else [value]
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         # argparse's own message differs between versions of Python

@@ -81,7 +81,7 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
-    from zoo.rendering.edit_pose import PAGE, Editor, edit
+    from zoo.rendering.edit_pose import PAGE, Editor, write_edit
 
     if out is None:
         with use_device(device):
@@ -92,9 +92,10 @@ def run(
         int(m[1]) if m[1].isdecimal() else m[1]: (float(m[2]), float(m[3])) for m in matches if m
     }
     with use_device(device):
-        landmarks = edit(
-            ref, inputs[0], moves, out, box=box, crop=crop, subject=subject, layer=layer
-        )
+        editor = Editor(ref, inputs, box, crop=crop, subject=subject)
+        landmarks = write_edit(editor, inputs[0], moves, out, layer)
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
+    if editor.model.keypoints["semantics"] == "annotated":
+        lines = [f"{line}  {name}" for line, name in zip(lines, editor.model.keypoints["names"])]
     heading = "landmarks after the moves, in pixels (number: x, y)"
     return CommandResult({"out": out, "landmarks": landmarks}, [out, heading, *lines])

@@ -22,11 +22,11 @@ DEFAULT_JUDGE = "named-person-v2"
 BASELINE = "unmoved picture"
 UNAVAILABLE = "AED and FID are unavailable, since no network for them comes with the library."
 RESIZED = "'{path}' has {size[0]} x {size[1]} pixels, and is resized to the size of the clip."
-OTHER_SHAPE = (
-    "'{path}' has {size[0]} x {size[1]} pixels, which is another shape than the clip's. The scores "
-    "mean something only if the animated picture was a frame of that clip."
+NO_FRAME = (
+    "'{path}' is no frame of '{clip}', so the animation cannot equal that clip, and these scores "
+    "mean little. Animate one of its frames."
 )
-MAX_ASPECT_ERROR = 0.02  # of the ratio of the sides; an encoder may round them
+MAX_FRAME_L1 = 0.03  # of a picture that differs from a frame only by its compression
 SCORES = (  # protocol, unit, definition
     ("l1", "", "mean absolute difference of the colours, which range from 0 to 1"),
     ("akd", "px", "mean error of the coordinates that {judge} finds; a miss counts height / 4"),
@@ -54,7 +54,7 @@ def score_animation(
     first = _read_first(clip)
     firsts = {result: _read_first(result), picture or clip: _read_first(picture or clip)}
     notes = [
-        _describe_resizing(path, image, first)
+        Finding("resized_animation", RESIZED, "note", path=path, size=image.shape[1::-1])
         for path, image in firsts.items()
         if image.shape != first.shape
     ]
@@ -74,6 +74,8 @@ def score_animation(
             f"{judge} finds no point in '{clip}'. Give --judge a model of its subject, such as "
             "flow-portraits for faces or named-rodent-v2 for mice."
         )
+    if values[:, 0, 1].min() > MAX_FRAME_L1:
+        notes.append(Finding("picture_is_no_frame", NO_FRAME, path=picture, clip=clip))
     means, counts = values.mean(axis=0).filled(np.nan).tolist(), values[..., 0].count(axis=0)
     return [
         {
@@ -99,13 +101,6 @@ def _read_first(path: Path) -> Image:
     if (first := next(frames, None)) is None:
         raise ValueError(f"'{path}' has no frame. Give a video, a GIF or a folder of images.")
     return first
-
-
-def _describe_resizing(path: Path, image: Image, first: Image) -> Finding:
-    (height, width), (true_height, true_width) = image.shape[:2], first.shape[:2]
-    if abs(width * true_height / (height * true_width) - 1) > MAX_ASPECT_ERROR:
-        return Finding("other_shape", OTHER_SHAPE, path=path, size=(width, height))
-    return Finding("resized_animation", RESIZED, "note", path=path, size=(width, height))
 
 
 def _count_frames(result: Path, clip: Path) -> int:

@@ -27,6 +27,7 @@ from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording
 from zoo.results.tracks import Tracks
 
+CUT_HINT = "It sees only the middle of each frame. Add --crop if the subject is elsewhere."
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
 NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its rounding
@@ -166,6 +167,7 @@ class Diagnostics:
         self._check_shape(hint)
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
+            hint = hint or self._describe_cut()
             warn_out_of_distribution(self.ood_remarks, self.name, hint)
             if describe_out_of_distribution(self.ood_remarks, self.name, hint):
                 self.problems += ("the frames look unlike those of the training",)
@@ -239,6 +241,13 @@ class Diagnostics:
         sizes = self._recording.frame_sizes(self._num_frames)
         if sizes is not None and warn_if_stretched(chain.pose.model, sizes, self.name, hint):
             self.problems += ("the frames are squeezed for the model",)
+
+    def _describe_cut(self) -> str:
+        """Return advice if the model has seen only the middle of whole frames, and else ""."""
+        chain = self._chain
+        if chain.detection.is_top_down or chain.region or self._recording.is_prepared:
+            return ""
+        return CUT_HINT if getattr(chain.pose.model.preprocess, "fit", "") == "crop" else ""
 
     def _check(self, batch: ForwardPass, rows: list[int]) -> list[str]:
         """Return the remarks on these rows of a batch; none if the model has no statistics."""

@@ -19,6 +19,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from components.pipelines.articulated import Articulated
 from components.pipelines.student import Student
 from registry.errors import did_you_mean
 from registry.framing import has_same_geometry, summarize
@@ -148,6 +149,11 @@ def export(
         raise ExportError(
             f"{type(model).__name__} searches each image step by step, which an exported graph "
             "cannot hold. Use it from Python."
+        )
+    if part == "renderer" and isinstance(model, Articulated):
+        raise ExportError(
+            f"{type(model).__name__} searches a picture for its person before it draws, which an "
+            "exported graph cannot hold. Draw from Python, or export only the detector."
         )
     size = _get_image_size(model, images)
     test_images = _generate_images(size) if images is None else images.detach().float().cpu()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -24,7 +25,7 @@ from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
-from registry.findings import Finding
+from registry.findings import Finding, KeypointZooWarning, warn, with_origin
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from registry.runtime.threads import take_turns
@@ -287,6 +288,17 @@ def edit(
         ValueError: there is no such landmark or layer.
     """
     editor = Editor(ref, [image], box, crop=crop, subject=subject)
+    return write_edit(editor, image, moves, out, layer)
+
+
+def write_edit(
+    editor: Editor,
+    image: str | Path,
+    moves: Mapping[int, Sequence[float]] | Mapping[str, Sequence[float]],
+    out: str | Path,
+    layer: str,
+) -> list[list[float]]:
+    """Do what :func:`edit` does, with an editor that has opened the image."""
     affine = editor.affines[0]
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     names = list(editor.model.keypoints["names"])
@@ -350,8 +362,23 @@ def swap(
     originals = [make_cell(picture) for picture in pictures]
     rows = [np.hstack([blank, *originals])]
     for appearance in indices:
-        cells = [make_cell(editor.draw(pose, appearance=appearance)) for pose in indices]
+        cells = [make_cell(_draw_pair(editor, appearance, pose)) for pose in indices]
         rows.append(np.hstack([originals[appearance], *cells]))
     with claim_file(Path(out), inputs=images):
         write_png(Path(out), np.vstack(rows), synthetic=True)
     return len(indices)
+
+
+def _draw_pair(editor: Editor, appearance: int, pose: int) -> Image:
+    """Return one frame in the pose of another; the model's warnings name both inputs."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", KeypointZooWarning)
+        image = editor.draw(pose, appearance=appearance)
+    pair = f"'{editor._origins[appearance][0]}' in the pose of '{editor._origins[pose][0]}'"
+    for each in caught:
+        if isinstance(each.message, KeypointZooWarning):
+            finding = with_origin(each.message.args[0], pair, "drawing")
+            warn(finding, stacklevel=3, category=each.category)
+        else:
+            warnings.warn_explicit(each.message, each.category, each.filename, each.lineno)
+    return image

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 
 from torch import Tensor
 
+from components.ops.grid import plane
+from components.ops.image import windows
 from components.rendering.bodies.anatomy import (
     HANDS,
     HEAD,
@@ -14,9 +16,10 @@ from components.rendering.bodies.anatomy import (
     NECK,
     PARTS,
     SHINS,
+    THIGHS,
     get_partner,
 )
-from components.rendering.bodies.geometry import is_shown, to_unit
+from components.rendering.bodies.geometry import has_hips, is_shown, measure_size, to_unit
 from registry.contract import Landmarks, need
 from registry.findings import Finding
 
@@ -24,6 +27,7 @@ MAX_TURN_DEG = 60
 MIN_FACING = 0.5  # length of a direction that is sure enough to judge a turn by
 MIN_SHOWN_SHARE = 0.1  # of the area of an adult's part
 MIN_HEAD_SHARE = 0.4  # of the box around an adult's head
+MAX_BONE_DISTANCE = 0.25  # metres from a leg's bone, within which its foot and its clothes lie
 TURNED = (
     "the pose is turned by about {degrees} degrees from the picture, which does not show that side "
     "of the person, so the result may be twisted. Give a picture that faces the same way."
@@ -72,3 +76,26 @@ def _lacks(areas: Tensor, index: int) -> Tensor:
     """Return which pictures (B,) show neither a part nor its partner, given their areas."""
     best = areas[:, [index, get_partner(index)]].amax(dim=1)
     return best < MIN_SHOWN_SHARE * PARTS[index].length * PARTS[index].width
+
+
+def measure_stray_legs(pose: Landmarks) -> float:
+    """Return the share of the legs' pixels that lie far from their bones, and would be torn off.
+
+    It is high if the joints of both legs were found on one, as happens in a view from the side.
+
+    Args:
+        pose: one of ``PersonFinder``.
+    """
+    shown = need(pose, "extra.parts")[0].softmax(dim=0)[1:]
+    window, half = pose.extra["window"][0], pose.extra["half_size"][0]
+    cells = windows.apply(window, plane(*shown.shape[-2:], like=window)) * half
+    xy = pose.xy[0] * half
+    max_distance = MAX_BONE_DISTANCE * measure_size(xy[None], has_hips(pose))
+    stray = total = 0.0
+    for index in (*THIGHS, *SHINS):
+        start, end = xy[PARTS[index].start], xy[PARTS[index].end]
+        bone = end - start
+        along = ((cells - start) @ bone / bone.square().sum().clamp_min(1)).clamp(0, 1)
+        is_far = (cells - start - along[..., None] * bone).norm(dim=-1) > max_distance
+        stray, total = stray + float(shown[index][is_far].sum()), total + float(shown[index].sum())
+    return stray / max(total, 1)

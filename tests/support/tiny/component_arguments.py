@@ -311,7 +311,9 @@ EXAMPLES = {
     ),
     "pipelines/articulated": ARTICULATED,
     "pipelines/pose_forecast": dict(
-        ARTICULATED, predictor=dict(type="predictors/pose_mlp", **POSE_MLP), context=2
+        predictor=dict(type="predictors/pose_mlp", **POSE_MLP),  # first: the check takes its K
+        **ARTICULATED,
+        context=2,
     ),
     "predictors/pose_mlp": POSE_MLP,
     "datasets/motions": dict(source="motion.npz", windows=4, context=3, steps=2),

@@ -126,10 +126,8 @@ def test_a_judge_that_finds_nothing_says_so(capsys):
 
 
 @pytest.mark.slow
-def test_a_picture_of_another_shape_than_the_clip_is_doubted(clip, mouse, capsys):
-    cv2.imwrite("other.png", mouse[: SIDE // 2])
-    assert (
-        main(["evaluate", "clip", "--clip", "clip", "--picture", "other.png", "--judge", JUDGE])
-        == 0
-    )
-    assert "another shape than the clip's" in "".join(capsys.readouterr())
+@pytest.mark.parametrize("is_frame", [True, False])
+def test_a_picture_that_is_no_frame_of_the_clip_is_doubted(clip, is_frame):
+    cv2.imwrite("other.jpg", clip[1, ..., ::-1] if is_frame else 255 - clip[1])
+    rows = zoo.evaluate("clip", clip="clip", picture="other.jpg", judge=JUDGE)
+    assert ("is no frame of 'clip'" in str(rows[0]["warnings"])) is not is_frame

@@ -1,6 +1,7 @@
 """The bundled forecast-people and keypointgan-upper-body, on generated people."""
 
 import runpy
+from dataclasses import replace
 
 import cv2
 import numpy as np
@@ -10,6 +11,8 @@ import torch
 import zoo
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
+from components.pipelines.pose_forecast import PoseForecast
+from components.rendering.bodies.anatomy import ANKLES, KNEES
 from registry.findings import KeypointZooWarning
 from tests.support.paths import ROOT
 from zoo.cli import main
@@ -73,6 +76,18 @@ def test_it_has_the_weights_of_factorized_people_and_warns_of_an_empty_clip():
         assert torch.equal(model.forecast(wall, 3), wall)
 
 
+def test_a_last_frame_with_misread_legs_is_not_the_one_that_is_drawn(clips, monkeypatch):
+    model = zoo.load("forecast-people")
+    walk = torch.tensor(clips["draw_walker"](0, SIZE, 12, 25) / 255).float().movedim(-1, 1)
+    *earlier, last = model._follow(walk)
+    monkeypatch.setattr(PoseForecast, "_follow", lambda *_: earlier)
+    from_earlier_frame = model.forecast(walk[None, :-1], 4)[:, 1:]
+    xy = last.xy.clone()
+    xy[:, [*ANKLES, *KNEES], 0] += 0.4
+    monkeypatch.setattr(PoseForecast, "_follow", lambda *_: [*earlier, replace(last, xy=xy)])
+    torch.testing.assert_close(model.forecast(walk[None], 3), from_earlier_frame)
+
+
 def test_frames_that_cannot_show_a_motion_are_refused(clips, tmp_path, capsys):
     write_video(tmp_path / "clip.mp4", clips["draw_walker"](0, SIZE, 4, 60), 60)
     words = ["forecast", "forecast-people", tmp_path / "clip.mp4", "--out", tmp_path / "next.mp4"]
@@ -95,5 +110,5 @@ def test_keypointgan_finds_an_upper_body_in_a_wide_picture_and_warns_without_one
     true = reference.xy[0, 0, [reference.names.index(name) for name in found.names]]
     assert np.linalg.norm(found.xy[0, 0] - true, axis=-1).mean() < 10
     mouse = clips["draw_treadmill"](0, 192, 1)[0]
-    with pytest.warns(KeypointZooWarning, match="unlike"):
+    with pytest.warns(KeypointZooWarning, match="unlike.*only the middle"):
         zoo.predict(model, mouse)

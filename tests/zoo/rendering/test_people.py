@@ -1,5 +1,6 @@
 """The bundled factorized-people, through the commands, on generated people."""
 
+import re
 import runpy
 
 import cv2
@@ -10,11 +11,12 @@ import torch
 import zoo
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
+from components.rendering.bodies import limits
 from registry.findings import KeypointZooWarning
 from tests.support.paths import ROOT
 from zoo.cli import main
 from zoo.rendering.animate import animate
-from zoo.rendering.edit_pose import Editor
+from zoo.rendering.edit_pose import Editor, swap
 
 NAME, SIDE, MARGIN = "factorized-people", 160, 60
 WRIST = 11
@@ -88,6 +90,19 @@ def test_inputs_without_a_person_are_refused(photo, capsys):
     assert "no person is found in 'wall.png'" in capsys.readouterr().err
     assert main(["animate", NAME, "photo.png", "wall.mp4", "--out", "out.mp4"])
     assert "no person is found in 'wall.mp4'" in capsys.readouterr().err
+
+
+def test_messages_name_the_joints_and_the_pictures(photo, capsys, monkeypatch):
+    cv2.imwrite("other.png", photo[:, ::-1, ::-1])
+    monkeypatch.setattr(limits, "MAX_TURN_DEG", 0.01)
+    with pytest.warns(KeypointZooWarning) as caught:
+        swap(NAME, ["photo.png", "other.png"], "out.png")
+    assert str(caught[-1].message).startswith("'other.png' in the pose of 'photo.png': the pose is")
+    box = f"{MARGIN},0,{SIDE},{SIDE}"
+    assert main(["edit", NAME, "photo.png", "--box", box, "--out", "out.png"]) == 0
+    assert re.search(rf"^{WRIST}: .*  left_wrist$", capsys.readouterr().out, re.MULTILINE)
+    assert main(["export", NAME, "--part", "renderer", "--format", "onnx", "--out", "out.onnx"])
+    assert "Draw from Python" in capsys.readouterr().err
 
 
 def test_legs_beyond_the_picture_are_left_out_and_the_mask_is_written(photo, draw_person, model):
