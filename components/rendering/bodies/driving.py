@@ -10,15 +10,15 @@ from torch import Tensor
 
 from components.ops.image import windows
 from components.rendering.bodies.finding import PersonFinder
-from components.rendering.bodies.geometry import has_hips, is_shown, measure_size, place_pose
+from components.rendering.bodies.geometry import has_hips, measure_size, place_pose
 from registry.contract import Landmarks
 from registry.findings import Finding, warn
 
 MAX_JUMP = 0.5  # of a crop from one frame to the next, in its sides
 KEYFRAME_INTERVAL = 4  # the network sees the frames between only if the motion is not smooth
-MAX_MOVE = 0.8  # metres times frames, since the error of a straight path grows with both
+MAX_MOVE = 0.3  # metres times frames, since the error of a straight path grows with both
 CROP_SIZE = 32  # at which frames are compared
-PIXEL_NOISE = 0.005  # root mean square, in such a crop
+MAX_BLEND_ERROR, PIXEL_NOISE = 0.4, 0.003  # a share of the keyframes' difference, and a constant
 BLENDED = ("window", "hands")
 LOST = Finding(
     "lost_person",
@@ -59,29 +59,21 @@ class ClipDriver:
     def __call__(self, frames: Tensor) -> Landmarks:
         poses = list[Landmarks]()
         while len(poses) < len(frames):
-            # After a frame without a person, no pose says whom to follow through a whole span.
-            is_followed = self._last is not None and self._last_frame is not None
-            span = frames[len(poses) :][: KEYFRAME_INTERVAL if is_followed else 1]
-            last = self._finder.follow(span[-1:], self._last)
-            clip = span if self._last_frame is None else torch.cat((self._last_frame, span))
-            between = self._fill(clip, self._last, last)
-            poses += [self._place(pose) for pose in (*between, last)]
-            self._last_frame = span[-1:].clone()
+            found = self._follow(frames[len(poses) :])
+            poses += [self._place(pose) for pose in found]
+            self._last_frame = frames[len(poses) - 1].clone()
         return join_poses(poses)
 
-    def _fill(
-        self, frames: Tensor, first: Landmarks | None, last: Landmarks | None
-    ) -> list[Landmarks | None]:
-        """Return the poses of the frames between the first and the last, which have these."""
-        gap = len(frames) - 1
-        if gap < 2:
-            return []
-        if first is not None and last is not None and _is_smooth(frames, first, last):
-            return [_blend(first, last, step / gap) for step in range(1, gap)]
-        half = gap // 2
-        middle = self._finder.follow(frames[half : half + 1], first)
-        before = self._fill(frames[: half + 1], first, middle)
-        return [*before, middle, *self._fill(frames[half:], middle, last)]
+    def _follow(self, frames: Tensor) -> Sequence[Landmarks | None]:
+        """Return the pose of the first of these frames, or those up to the next keyframe."""
+        first = self._last
+        if first is not None and self._last_frame is not None:
+            clip = [self._last_frame, *frames[:KEYFRAME_INTERVAL]]
+            if (gap := _count_blended(clip, first.extra["window"][0])) > 1:
+                last = self._finder.follow(frames[gap - 1 : gap], first)
+                if last is not None and gap * _measure_move(first, last) <= MAX_MOVE:
+                    return [_blend(first, last, step / gap) for step in range(1, gap + 1)]
+        return [self._finder.follow(frames[:1], first)]
 
     def _place(self, pose: Landmarks | None) -> Landmarks:
         last, self._last = self._last, pose
@@ -108,17 +100,26 @@ def join_poses(poses: Sequence[Landmarks]) -> Landmarks:
     return Landmarks(xy=xy, score=score, extra=extra)
 
 
-def _is_smooth(frames: Tensor, first: Landmarks, last: Landmarks) -> bool:
-    """Return whether the joints move little, and the frames lie between the first and the last."""
+def _count_blended(frames: Sequence[Tensor], window: Tensor) -> int:
+    """Return the index of the last frame (3, H, W) up to which a window only fades into it."""
+    crops = torch.cat([windows.cut(frame[None], window, CROP_SIZE) for frame in frames])
+    for gap in range(len(crops) - 1, 1, -1):
+        shares = torch.linspace(0, 1, gap + 1).to(crops)[:, None, None, None]
+        errors = _measure_rms(crops[: gap + 1] - torch.lerp(crops[0], crops[gap], shares))
+        if errors.max() <= MAX_BLEND_ERROR * _measure_rms(crops[gap] - crops[0]) + PIXEL_NOISE:
+            return gap
+    return 1
+
+
+def _measure_move(first: Landmarks, last: Landmarks) -> float:
+    """Return the longest way of a joint in metres, times its confidence."""
     xy, later = (pose.xy * pose.extra["half_size"] for pose in (first, last))
     weights = torch.minimum(first.extra["confidence"], last.extra["confidence"])
-    moved = (weights * (later - xy).norm(dim=-1)).max() / measure_size(xy, has_hips(first))
-    if moved * (len(frames) - 1) > MAX_MOVE or not torch.equal(is_shown(first), is_shown(last)):
-        return False
-    window = first.extra["window"][0]
-    crops = torch.cat([windows.cut(frame, window, CROP_SIZE) for frame in frames.split(1)])
-    distances = (crops[:, None] - crops[[0, -1]]).square().mean(dim=(2, 3, 4)).sqrt()
-    return bool(distances[1:-1].max() <= distances[0, 1] + PIXEL_NOISE)
+    return float((weights * (later - xy).norm(dim=-1)).max() / measure_size(xy, has_hips(first)))
+
+
+def _measure_rms(images: Tensor) -> Tensor:
+    return images.square().mean(dim=(-3, -2, -1)).sqrt()
 
 
 def _blend(first: Landmarks, last: Landmarks, share: float) -> Landmarks:
