@@ -29,7 +29,8 @@ _collected: ContextVar[list[Finding] | None] = ContextVar("collected", default=N
 class Finding(str):
     """The result of a check. As a string, it is its message, so it fits any list of notes.
 
-    JSON and YAML store only the message, and `to_dict` gives them the rest.
+    JSON and YAML store only the message, and `to_dict` gives them the rest. For a checkpoint
+    that ``torch.load`` must read without this class, store ``str(finding)``.
 
     Args:
         code: names the kind of finding in ``snake_case``, and stays the same across releases.

@@ -80,7 +80,8 @@ class PoseForecast(Articulated):
         frame_rate: states per second, as in training.
         encoder, bottleneck, part_encoder, motion, decoder, compositor, instance_detector: as for
             ``pipelines/articulated``.
-        image_size, calibration, min_mean_score, predict_thresholds, edges: likewise.
+        image_size, calibration, min_mean_score, predict_thresholds, edges: as for
+            ``pipelines/articulated``.
 
     Shapes:
         Batch with states (B, T, 15, 3) or frames (B, T, 3, H, W) -> Outputs with the states and the

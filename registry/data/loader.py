@@ -443,7 +443,11 @@ def iter_batches(dataset: Any, indices: Sequence[int], batch_size: int, workers:
     items = _SeededSubset(dataset, indices)
 
     def measure_batch() -> int:
-        return batch_size * _count_bytes(collate([items[0]]))
+        # In a worker, since all later ones would share a file that the dataset opens here.
+        first = _SeededSubset(dataset, indices[:1])
+        options = {"worker_init_fn": init_worker, "generator": torch.Generator()}
+        [batch] = Loader(first, num_workers=1, collate_fn=collate, **options)  # type: ignore[arg-type]
+        return batch_size * _count_bytes(batch)
 
     return Loader(
         items,

@@ -75,7 +75,7 @@ QUICK = {
 RESCORED = {"fomm_taichi_akd_aed": "fomm_taichi", "savp_bair_fvd": "savp_bair"}
 # Recipes have no step, and the later stages of their parts only have other data and rates.
 NO_OWN_STEP = re.compile(
-    r"flow_portraits|named_(ensemble|rodent|person).*|.*_(labeller|mixed|hard|v2)"
+    r"flow_portraits|named_(ensemble|student|rodent|person).*|.*_(labeller|mixed|hard|v2)"
 )
 TRAINED = [
     path.stem for path in CONFIGS if not (NO_OWN_STEP.fullmatch(path.stem) or path.stem in RESCORED)

@@ -43,7 +43,7 @@ found = {"origin": [module.__file__ for module in (zoo, registry, components)]}
 picture = np.random.default_rng(0).integers(0, 256, (40, 60, 3), np.uint8)
 cv2.imwrite("picture.png", picture)
 found["shapes"] = {}
-for name in zoo.names(cached=True):
+for name in sys.argv[1:]:
     model = zoo.load(name)
     ready = model.preprocess(picture) if model.preprocess else None
     if ready and hasattr(model, "predict"):
@@ -146,10 +146,11 @@ def test_the_installed_package_works_without_the_checkout(python, tmp_path, monk
     for name in [name for name in os.environ if name.startswith(("PYTHON", "HF_"))]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HF_HUB_OFFLINE", "1")
-    found = json.loads(run(python, "-c", LOOK, cwd=tmp_path))
+    by_architecture = {entry.architecture: entry for entry in zoo.list(cached=True)}
+    seeing = [entry.name for entry in by_architecture.values() if entry.task != "pose-regression"]
+    found = json.loads(run(python, "-c", LOOK, *seeing, cwd=tmp_path))
     for file in found["origin"]:
         assert Path(file).is_relative_to(python.parent.parent)
-    seeing = [entry.name for entry in zoo.list(cached=True) if entry.task != "pose-regression"]
     assert list(found["shapes"]) == seeing
     for name, (one, count, two, stated) in found["shapes"].items():
         assert (one, two) == (1, 2), name

@@ -100,8 +100,9 @@ def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos)
     small = [cv2.resize(photo, side, interpolation=cv2.INTER_AREA) for photo in photos]
     actual = landmarks(model, small)
     # whole pixels repeated: the model sees exactly the same
-    large = [image.repeat(3, axis=0).repeat(5, axis=1) for image in small[:4]]
-    expected = (actual[:4] + 0.5) * (5, 3) - 0.5  # pixel centres at integers
+    wider = 5 if model.preprocess.fit == "stretch" else 3
+    large = [image.repeat(3, axis=0).repeat(wider, axis=1) for image in small[:4]]
+    expected = (actual[:4] + 0.5) * (wider, 3) - 0.5  # pixel centres at integers
     assert landmarks(model, large) == pytest.approx(expected, abs=1e-2)
     assert actual.std(axis=0).mean() > 1  # pixels: they follow the figure
 

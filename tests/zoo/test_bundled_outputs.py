@@ -9,6 +9,7 @@ import torch
 
 import zoo
 from components.rendering.methods import draws, find_layer_names
+from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.catalog.index import all_entries
 from zoo.rendering.edit_pose import Editor
@@ -29,6 +30,8 @@ ENTRIES = {
     for name, entry in all_entries().items()
     if entry.folder is not None and entry.architecture.removeprefix("pipelines/") in DRAWING
 }
+# They fail and warn as keypointgan-people-home does, which .ci/run tries.
+SUPERSEDED_ALIKE = {"factorized-upper-body", "factorized-people-home"}
 GENERATORS = {"mouse-arena": "rodents", "mouse-treadmill": "drawn treadmills", "puppets": "puppets"}
 
 
@@ -99,9 +102,8 @@ def judge_portrait(model, gallery):
     return {"render": abs(1 - motions[1] / motions[0])}
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::registry.findings.KeypointZooWarning")
-@pytest.mark.parametrize("name", ENTRIES)
+@pytest.mark.parametrize("name", sweep(ENTRIES, slow=set(ENTRIES) - SUPERSEDED_ALIKE))
 def test_each_output_beats_doing_nothing_or_the_user_is_warned(name, tmp_path, monkeypatch, capsys):
     monkeypatch.syspath_prepend(str(ROOT / "tools/zoo"))
     gallery = runpy.run_path(str(ROOT / "tools/zoo/make_gallery.py"))

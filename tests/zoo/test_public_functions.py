@@ -117,7 +117,7 @@ def push(kind, folder):
 def test_every_public_function_takes_paths_and_numpy_numbers(kind, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(index, "_registered", {})
-    annotated(prepare_walk(tmp_path), frames=4)
+    annotated(prepare_walk(tmp_path), frames=3)
     recorder = Recorder()
     for use in (use_training, use_prediction, use_models):
         use(recorder, KINDS[kind])

@@ -158,8 +158,13 @@ def command_page() -> Iterator[str]:
             yield f"## {name}"
             yield from paragraphs(inspect.getdoc(module) or "")
             actions = [a for a in parser._actions if a.help != argparse.SUPPRESS]
-            rows = [(f"`{_usage(a)}`", markdown((a.help or "") % vars(a))) for a in actions]
+            rows = [(f"`{_usage(a)}`", markdown(_fill_help(a))) for a in actions]
             yield table(("argument", "meaning"), rows)
+
+
+def _fill_help(action: argparse.Action) -> str:
+    choices = ", ".join(map(str, action.choices or ()))
+    return (action.help or "") % (vars(action) | {"choices": choices})
 
 
 def _usage(action: argparse.Action) -> str:

@@ -66,10 +66,13 @@ class Parser(argparse.ArgumentParser):
                 self.error(f"there is no option {name}.{suggest(name, visible)}")
         return [part for pair in pairwise(["", *tokens]) for part in self._split_box(*pair)]
 
-    def _split_box(self, flag: str, value: str) -> list[str]:
+    def _split_box(self, previous: str, token: str) -> list[str]:
         """Let an option of four numbers take them with commas too, as --subject does."""
-        action = self._option_string_actions.get(flag)
-        return value.split(",") if action is not None and action.nargs == 4 else [value]
+        boxes = [flag for flag, each in self._option_string_actions.items() if each.nargs == 4]
+        flag, has_value, value = token.partition("=")
+        if has_value and flag in boxes:
+            return [flag, *self._split_box(flag, value)]
+        return token.split(",") if previous in boxes and token.count(",") == 3 else [token]
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         # argparse's own message differs between versions of Python

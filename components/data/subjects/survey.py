@@ -79,7 +79,7 @@ class Survey:
         if not (main and main.is_clear) and (boxes := self._find_cue_boxes(keyframes)):
             main = next((row for row in sightings if _agrees(row, boxes)), None)
             if main is None and _is_crowd(frames, boxes):
-                main = next(row for row in sightings if row.is_sure)
+                main = next(row for row in sightings if _is_held(row, boxes))
             if main is None:
                 # the largest is likeliest to be whole, but may include a neighbour
                 ranked = sorted(boxes.items(), key=lambda item: _area(item[1]))
@@ -246,13 +246,21 @@ def _agrees(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
 
 
 def _is_crowd(frames: Sequence[Sequence[_Sighting]], cue_boxes: dict[int, Box]) -> bool:
-    """Return whether the cues' box holds several subjects in each frame, and so is not one."""
+    """Return whether several subjects fill the cues' box, unlike the passengers of a boat."""
+    shares = []
+    for rows in frames:
+        held = np.array([row.detection.box for row in rows if _is_held(row, cue_boxes)])
+        if len(held) < 2:
+            return False
+        corner = held[:, :2].min(axis=0)
+        size = (held[:, :2] + held[:, 2:]).max(axis=0) - corner
+        shares.append(share_inside(_get_nearest(cue_boxes, rows[0].frame), (*corner, *size)))
+    return bool(np.mean(shares) >= MIN_CUE_OVERLAP)
 
-    def is_held(row: _Sighting) -> bool:
-        box = _get_nearest(cue_boxes, row.frame)
-        return row.is_sure and share_inside(row.detection.box, box) >= MIN_CUE_OVERLAP
 
-    return all(sum(map(is_held, rows)) > 1 for rows in frames)
+def _is_held(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
+    box = _get_nearest(cue_boxes, row.frame)
+    return row.is_sure and share_inside(row.detection.box, box) >= MIN_CUE_OVERLAP
 
 
 def _get_nearest(boxes: dict[int, Box], frame: int) -> Box:

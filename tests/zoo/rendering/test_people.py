@@ -99,7 +99,7 @@ def test_messages_name_the_joints_and_the_pictures(photo, capsys, monkeypatch):
         swap(NAME, ["photo.png", "other.png"], "out.png")
     assert str(caught[-1].message).startswith("'other.png' in the pose of 'photo.png': the pose is")
     box = f"{MARGIN},0,{SIDE},{SIDE}"
-    assert main(["edit", NAME, "photo.png", "--box", box, "--out", "out.png"]) == 0
+    assert main(["edit", NAME, "photo.png", f"--box={box}", "--out", "out.png"]) == 0
     assert re.search(rf"^{WRIST}: .*  left_wrist$", capsys.readouterr().out, re.MULTILINE)
     assert main(["export", NAME, "--part", "renderer", "--format", "onnx", "--out", "out.onnx"])
     assert "Draw from Python" in capsys.readouterr().err

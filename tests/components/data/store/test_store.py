@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import sqlite3
 import sys
@@ -236,10 +237,14 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path, kills):
         time.sleep(rng.uniform(0, 0.1) + 0.5 * (kill % 2))
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate()
-        if (tmp_path / "killed" / STORE_FILE).exists():
-            with pytest.raises((ValueError, OSError), match=r"not complete|cannot be read"):
-                FrameStore(tmp_path / "killed", 16)
-            incomplete += 1
+        if not (file := tmp_path / "killed" / STORE_FILE).exists():
+            continue
+        if file.read_bytes() == (tmp_path / "whole" / STORE_FILE).read_bytes():
+            shutil.rmtree(file.parent)  # a fast machine has finished between the kills
+            continue
+        with pytest.raises((ValueError, OSError), match=r"not complete|cannot be read"):
+            FrameStore(tmp_path / "killed", 16)
+        incomplete += 1
     assert incomplete >= kills // 2
     start(tmp_path / "killed", 0).communicate(timeout=60)
     assert (tmp_path / "killed" / STORE_FILE).read_bytes() == (

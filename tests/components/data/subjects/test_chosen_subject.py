@@ -135,12 +135,15 @@ def test_a_whole_subject_goes_before_one_that_the_border_cuts(person, dog, first
     assert survey.find_candidates([Keyframe(0, range(1), SIZE, image)])[0].label == first
 
 
-@pytest.mark.parametrize(("neighbour_x", "first"), [(120, "person"), (210, UNKNOWN)])
+@pytest.mark.parametrize(
+    ("neighbour_x", "first"),
+    [(135, "person"), (90, UNKNOWN), (210, UNKNOWN)],  # a group, passengers, and a bystander
+)
 def test_a_group_that_stands_out_is_not_taken_for_one_object(neighbour_x, first):
     image = cv2.imencode(".jpg", np.zeros((*SIZE[::-1], 3), np.uint8))[1]
     moving = np.zeros(SIZE[::-1], np.uint8)
     moving[:10] = 255  # a parked car, as the camera passes
-    detector = Boxes(person=(70, 30, 20, 50), dog=(neighbour_x, 60, 20, 20))
+    detector = Boxes(person=(65, 20, 20, 75), dog=(neighbour_x, 60, 20, 20))
     cue = Mask(np.full((8, 8), 255, np.uint8), (60, 0, 100, 100))
     survey = Survey(detector, lambda *_: [cue], lambda *_: 1.0)
     keyframe = Keyframe(0, range(1), SIZE, image, moving=moving)
