@@ -47,8 +47,8 @@ def check_dataset(dataset: Any, name: str) -> None:
             continue
         item = dataset.sample(index, np.random.default_rng(0))
         if "states" in item and not {"frames", "target"} & set(item):  # motion without images
-            shape = (len(item["states"]), num_keypoints, np.shape(item["states"])[-1])
-            _require_array(name, "sample(...)['states']", item["states"], np.float32, shape)
+            sizes = (len(item["states"]), num_keypoints, np.shape(item["states"])[-1])
+            _require_array(name, "sample(...)['states']", item["states"], np.float32, sizes)
             continue
         image_fields = (
             ("frames",) if "frames" in item else ("target", "source")

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.cases import sweep
 from tests.support.journey.choices import REGION, Journey
 from tests.support.journey.project import write_project
 from tests.support.journey.recordings import make_frames, write_images
@@ -102,7 +103,10 @@ ABLATIONS = {
 
 @pytest.mark.parametrize(
     ("earlier", "ablation"),
-    [*(("0.7.0", name) for name in ABLATIONS), ("0.8.0", "loss"), ("0.8.0", "warp")],
+    sweep(
+        [*(("0.7.0", name) for name in ABLATIONS), ("0.8.0", "loss"), ("0.8.0", "warp")],
+        slow=[("0.7.0", name) for name in ABLATIONS],
+    ),
     indirect=["earlier"],
 )
 def test_an_ablation_of_a_corrected_config_resumes_with_its_command(check, ablation):

@@ -138,7 +138,7 @@ def test_a_folder_of_fit_is_saved_with_other_thresholds(project):
     assert saved == dataclasses.replace(own, min_instance_score=0.125) != own
 
 
-@pytest.mark.slow
+@pytest.mark.parametrize("project", sweep(FITS, slow=[min(FITS), max(FITS)]), indirect=True)
 def test_a_moved_folder_of_fit_is_found_finished(project):
     files = list(Path("fitted/trials").glob("*/last.pth"))
     weights = [zoo.load(file).state_dict() for file in files]

@@ -473,7 +473,9 @@ STUDENTS = {
 }
 
 
-@pytest.mark.parametrize("line", STUDENTS, ids=["discovery_student", "named_student"])
+@pytest.mark.parametrize(
+    "line", sweep(STUDENTS, slow=list(STUDENTS)[:1]), ids=["discovery_student", "named_student"]
+)
 def test_a_student_trains_and_predicts(gpus, masked_walk, tmp_path, line):
     options = [f"{key}={value}" for key, value in STUDENTS[line].items()]
     on_second_gpu(gpus, masked_walk, *line.split(), tmp_path / "run", "--cfg-options", *options)
@@ -508,8 +510,8 @@ def people(tmp_path_factory):
 
 @pytest.mark.parametrize(
     "line",
-    # swap draws as edit does, and the other model predicts as every KeypointGAN does
-    sweep(PEOPLE_COMMANDS, slow=[PEOPLE_COMMANDS[0], *PEOPLE_COMMANDS[2:5]]),
+    # animate finds, poses and draws its person as the other commands do
+    sweep(PEOPLE_COMMANDS, slow=PEOPLE_COMMANDS[3:5]),
     ids=lambda line: "-".join(line.split()[:2]),
 )
 def test_commands_of_the_models_of_people(gpus, people, tmp_path, line):

@@ -60,6 +60,7 @@ def use_training(zoo, path):
     zoo.distill(path(run), data, path("student"), options=SHORT | {"width": 2 * TWO})
     assert zoo.load(path("student")).keypoints["count"] == 15
     small = {"image_size": SIZE, "width": 2 * TWO, "model.encoder.levels": TWO}
+    small["model.feature_encoder"] = None
     fitted = zoo.fit(path("set"), path("fit"), labels=path("set/points.csv"), options=SHORT | small)
     assert zoo.load(fitted).keypoints["names"] == ["body", "tail"]
 

@@ -88,7 +88,8 @@ def measure_stray_legs(pose: Landmarks) -> float:
     """
     shown = need(pose, "extra.parts")[0].softmax(dim=0)[1:]
     window, half = pose.extra["window"][0], pose.extra["half_size"][0]
-    cells = windows.apply(window, plane(*shown.shape[-2:], like=window)) * half
+    height, width = shown.shape[-2:]
+    cells = windows.apply(window, plane(height, width, like=window)) * half
     xy = pose.xy[0] * half
     max_distance = MAX_BONE_DISTANCE * measure_size(xy[None], has_hips(pose))
     stray = total = 0.0

@@ -14,6 +14,7 @@ from components.data.media.video_writer import write_video
 from components.pipelines.pose_forecast import PoseForecast
 from components.rendering.bodies.anatomy import ANKLES, KNEES
 from registry.findings import KeypointZooWarning
+from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.cli import main
 
@@ -35,7 +36,7 @@ def measure_stride(frame):
     return np.ptp(np.nonzero(frame[100:].max(axis=-1) < 100)[1])
 
 
-@pytest.mark.parametrize("fps", [12, 60])
+@pytest.mark.parametrize("fps", sweep([12, 60], slow=[12]))
 def test_a_walker_goes_on_at_the_pace_of_any_frame_rate(clips, fps, tmp_path):
     seen, steps = round(0.35 * fps), round(0.6 * fps)
     clip = clips["draw_walker"](0, SIZE, seen + steps, fps)

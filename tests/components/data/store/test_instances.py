@@ -11,6 +11,7 @@ from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from registry.roles import READERS
+from tests.support.cases import sweep
 from tests.support.tiny import groups
 
 FORMATS = ["wide", "long", "deeplabcut", "coco", "imglab", "yolo", "sleap"]
@@ -51,8 +52,7 @@ def write_labels(root, layout):
     return str(file), root / ("images/cage" if layout == "yolo" else CAGE)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("layout", FORMATS)
+@pytest.mark.parametrize("layout", sweep(FORMATS, slow=["long", "coco"]))
 def test_a_recording_keeps_every_instance(root, layout):
     file, folder = write_labels(root, layout)
     cropped = prepared(root / "crops", "video", folder, annotations=file)
