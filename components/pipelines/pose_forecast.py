@@ -54,7 +54,8 @@ MARGIN = 0.04  # of the crop around a person; what the mask misses within it is 
 ZOOM_SPAN, ZOOM_DECAY = 3, 15
 MIN_ZOOM = 0.002  # per state; less is not told from a camera that shakes
 MAX_RISE = 0.1  # of a body's height, by which a runner's feet leave the ground
-MAX_STRAY, MAX_SKIPPED = 0.04, 3  # a share of the legs' pixels, and a number of frames
+MAX_STRAY = 0.04  # the share of the legs' pixels that may lie far from their bones
+MAX_SKIPPED = 3  # frames at the clip's end whose legs are misread
 BORDER = 0.1  # of half the width; a joint so near the side may belong to a limb beyond it
 NOBODY = Finding(
     "no_person",
@@ -71,7 +72,7 @@ class PoseForecast(Articulated):
     It is a ``pipelines/articulated`` with a predictor, and only the predictor is trained. That can
     learn from states without images, such as those of ``datasets/motions``. Frames may have any
     size and rate. What lies behind the person comes from the earlier frames, where they show it.
-    If the legs are misread in the last frame, it starts from one of the three before.
+    If the legs are misread in the last frame, the forecast starts up to three frames earlier.
     A camera that zooms goes on doing so, ever more slowly; one that pans stops.
 
     Args:
@@ -180,7 +181,7 @@ class PoseForecast(Articulated):
         return Outputs(states=predicted, true_states=states[:, self.context :])
 
     def choose_frames(self, fps: float) -> tuple[int, int, int]:
-        """Return the stride at which it looks at a clip, and the least and most frames it spans."""
+        """Return the stride for a clip of this rate, and the fewest and most frames to pass."""
         stride = max(int(fps / self.frame_rate), 1)
         spacing = stride * self.frame_rate / fps
         least, most = (_count_frames(each, spacing) for each in (MIN_STATES, self.context))
@@ -286,9 +287,9 @@ def _count_frames(states: int, spacing: float) -> int:
 
 
 def _count_misread(poses: Sequence[Landmarks]) -> int:
-    """Return how many last poses to pass over for a recent one whose legs can be cut out."""
+    """Return how many poses to skip at the end, because their legs cannot be cut out."""
     for count, pose in enumerate(poses[::-1][: MAX_SKIPPED + 1]):
-        if pose.xy[..., 0].abs().max() > 1 - BORDER:  # who enters is cut in earlier frames
+        if pose.xy[..., 0].abs().max() > 1 - BORDER:  # earlier frames would show less of them
             break
         if measure_stray_legs(pose) <= MAX_STRAY:
             return count

@@ -246,7 +246,10 @@ def _agrees(row: _Sighting, cue_boxes: dict[int, Box]) -> bool:
 
 
 def _is_crowd(frames: Sequence[Sequence[_Sighting]], cue_boxes: dict[int, Box]) -> bool:
-    """Return whether several subjects fill the cues' box, unlike the passengers of a boat."""
+    """Return whether several known subjects fill the cues' box in every frame.
+
+    Passengers fill only a part of their boat, which then remains the subject.
+    """
     shares = []
     for rows in frames:
         held = np.array([row.detection.box for row in rows if _is_held(row, cue_boxes)])

@@ -18,7 +18,8 @@ MAX_JUMP = 0.5  # of a crop from one frame to the next, in its sides
 KEYFRAME_INTERVAL = 4  # the network sees the frames between only if the motion is not smooth
 MAX_MOVE = 0.3  # metres times frames, since the error of a straight path grows with both
 CROP_SIZE = 32  # at which frames are compared
-MAX_BLEND_ERROR, PIXEL_NOISE = 0.4, 0.003  # a share of the keyframes' difference, and a constant
+MAX_BLEND_ERROR = 0.4  # as a share of the difference between two keyframes
+PIXEL_NOISE = 0.003  # is allowed on top of that, so that a still person counts as smooth
 BLENDED = ("window", "hands")
 LOST = Finding(
     "lost_person",
@@ -101,7 +102,10 @@ def join_poses(poses: Sequence[Landmarks]) -> Landmarks:
 
 
 def _count_blended(frames: Sequence[Tensor], window: Tensor) -> int:
-    """Return the index of the last frame (3, H, W) up to which a window only fades into it."""
+    """Return how far the next keyframe may lie from the first of these frames (3, H, W).
+
+    Within the window, each frame between the two must look like a linear blend of them.
+    """
     crops = torch.cat([windows.cut(frame[None], window, CROP_SIZE) for frame in frames])
     for gap in range(len(crops) - 1, 1, -1):
         shares = torch.linspace(0, 1, gap + 1).to(crops)[:, None, None, None]
@@ -112,7 +116,7 @@ def _count_blended(frames: Sequence[Tensor], window: Tensor) -> int:
 
 
 def _measure_move(first: Landmarks, last: Landmarks) -> float:
-    """Return the longest way of a joint in metres, times its confidence."""
+    """Return the largest displacement of a joint in metres, weighted by its confidence."""
     xy, later = (pose.xy * pose.extra["half_size"] for pose in (first, last))
     weights = torch.minimum(first.extra["confidence"], last.extra["confidence"])
     return float((weights * (later - xy).norm(dim=-1)).max() / measure_size(xy, has_hips(first)))
@@ -123,7 +127,7 @@ def _measure_rms(images: Tensor) -> Tensor:
 
 
 def _blend(first: Landmarks, last: Landmarks, share: float) -> Landmarks:
-    """Return the pose at this share of the way, with the other fields of the nearer one."""
+    """Interpolate two poses linearly. Fields that cannot be blended come from the nearer one."""
     nearer = first if share < 0.5 else last
     blended = {name: torch.lerp(first.extra[name], last.extra[name], share) for name in BLENDED}
     xy = torch.lerp(first.xy, last.xy, share)

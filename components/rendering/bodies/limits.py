@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 from torch import Tensor
 
-from components.ops.grid import plane
 from components.ops.image import windows
+from components.ops.segments import squared_distances
 from components.rendering.bodies.anatomy import (
     HANDS,
     HEAD,
@@ -84,19 +84,12 @@ def measure_stray_legs(pose: Landmarks) -> float:
     It is high if the joints of both legs were found on one, as happens in a view from the side.
 
     Args:
-        pose: one of ``PersonFinder``.
+        pose: that of one picture, as ``PersonFinder`` returns it.
     """
-    shown = need(pose, "extra.parts")[0].softmax(dim=0)[1:]
-    window, half = pose.extra["window"][0], pose.extra["half_size"][0]
-    height, width = shown.shape[-2:]
-    cells = windows.apply(window, plane(height, width, like=window)) * half
-    xy = pose.xy[0] * half
-    max_distance = MAX_BONE_DISTANCE * measure_size(xy[None], has_hips(pose))
-    stray = total = 0.0
-    for index in (*THIGHS, *SHINS):
-        start, end = xy[PARTS[index].start], xy[PARTS[index].end]
-        bone = end - start
-        along = ((cells - start) @ bone / bone.square().sum().clamp_min(1)).clamp(0, 1)
-        is_far = (cells - start - along[..., None] * bone).norm(dim=-1) > max_distance
-        stray, total = stray + float(shown[index][is_far].sum()), total + float(shown[index].sum())
-    return stray / max(total, 1)
+    legs = [*THIGHS, *SHINS]
+    shown = need(pose, "extra.parts")[0].softmax(dim=0)[1:][legs]
+    xy = windows.apply(windows.invert(pose.extra["window"][0]), pose.xy)
+    bones = [(PARTS[index].start, PARTS[index].end) for index in legs]
+    distances = squared_distances(xy, bones, *shown.shape[-2:])[0].sqrt()
+    is_far = distances > MAX_BONE_DISTANCE * measure_size(xy, has_hips(pose))
+    return float(shown[is_far].sum() / shown.sum().clamp_min(1))
