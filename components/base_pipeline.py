@@ -12,7 +12,6 @@ from torch import Tensor, nn
 from components.layers.condition import find_condition
 from components.ops.backend.tracing import is_exporting
 from components.rendering.animation import RenderingMixin, as_renders
-from components.rendering.methods import drawing_method
 from components.rendering.select_limbs import select_limbs
 from components.training.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.training.gan_single_backward import critic_scores, frozen_call
@@ -144,13 +143,12 @@ class BasePipeline(nn.Module):
     @property
     def _has_detector(self) -> bool:
         cls = getattr(self, "pipeline_class", type(self))  # a loaded model wraps predict
-        names = ("find_landmarks", "_landmarks", "predict")
+        names = ("find_landmarks", "predict")
         has_method = any(getattr(cls, name) is not getattr(BasePipeline, name) for name in names)
         has_parts = hasattr(self, "encoder") and hasattr(self, "bottleneck")
         return has_method or has_parts or "find_landmarks" in vars(self)
 
     def _landmarks(self, images: Tensor) -> Landmarks:
-        # Built-in pipelines override this one: their subclasses may use the public name otherwise.
         if not self._has_detector:  # a generator, or a predictor of pixels
             return Landmarks(xy=images.new_zeros(len(images), 0, 2))
         return self.find_landmarks(images)
@@ -191,14 +189,14 @@ class BasePipeline(nn.Module):
         if batch.source is None or not (missing or self.infers is UNDECLARED):
             return outputs
         further = self._try_forward(batch)
-        draws = isinstance(self, RenderingMixin) and drawing_method(self, "renderer")
+        draws = isinstance(self, RenderingMixin) and find_method(self, "renderer")
         if (further is None or (draws and further.render is None)) and (model := as_renders(self)):
             drawn = model.renderer(batch.source)(need(outputs, "landmarks"))
             further = replace(further or drawn, render=drawn.render, layers=drawn.layers)
         return replace(further or outputs, landmarks=outputs.landmarks)
 
     def _infer_clip(self, batch: Batch) -> Outputs:
-        if not (forecast := find_method(self, "forecast", 2) or find_method(self, "forecast", 3)):
+        if not (forecast := find_method(self, "forecast")):
             return self(batch)
         clip = need(batch, "frames")
         num_given = getattr(self, "frames", 1)

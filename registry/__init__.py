@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from registry._compat import import_paths as _import_paths  # noqa: F401  before any renamed module
 from registry.advice import public_function
 from registry.build import build
 from registry.config import load_config
@@ -93,8 +92,15 @@ def train(
     """
     import sys
 
+    from registry.training.resume_settings import with_run_settings
     from registry.training.runner import train_and_evaluate
+    from registry.training.work_dir import default_work_dir, parse_resume
 
+    if resume:
+        loaded = load_config(cfg)
+        work_dir = Path(work_dir or default_work_dir(loaded))
+        resumed = with_run_settings(loaded, work_dir, parse_resume(resume))
+        cfg = cfg if resumed is loaded else resumed
     job = train_and_evaluate(
         cfg, work_dir, resume=resume, launcher=launcher, device=device, find_weights=find_weights
     )

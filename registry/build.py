@@ -10,8 +10,6 @@ from copy import deepcopy
 from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin
 
-from registry._compat.configs import component_name, translate_component
-from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
 from registry.roles import ROLES, Role
 from registry.typecheck import (
@@ -23,7 +21,6 @@ from registry.typecheck import (
 )
 
 
-@accepts_old_names
 def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
     """Build what a config node describes.
 
@@ -43,12 +40,7 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
     if is_setting(cfg, slot):
         return deepcopy(cfg)
     if isinstance(cfg, Mapping) and "type" in cfg:
-        slot = _current_slot(cfg["type"], slot)
         cfg = {**cfg, "type": registered_name(cfg["type"], path, slot)}
-        try:
-            cfg = translate_component(cfg)
-        except ConfigError as error:
-            raise ConfigError(f"{path}: {error}") from error
         cls = resolve(cfg["type"], path, slot)
         arguments = {key: value for key, value in cfg.items() if key != "type"}
         if is_shipped(cls):  # a user's class may want the path or the array itself
@@ -175,7 +167,6 @@ def without_pretrained(node: Any, path: str = "model") -> Any:
         return [without_pretrained(value, f"{path}[{i}]") for i, value in enumerate(node)]
     if not isinstance(node, Mapping):
         return node
-    node = translate_component(node) if "type" in node else node
     copy = {key: without_pretrained(value, f"{path}.{key}") for key, value in node.items()}
     if is_component(copy) and getattr(resolve(copy["type"], path), "fetches_weights", False):
         copy["weights"] = "random"
@@ -230,7 +221,6 @@ def _find_protocols(hint: Any) -> list[type]:
     return [protocol for argument in get_args(hint) for protocol in _find_protocols(argument)]
 
 
-@accepts_old_names
 def resolve(name: Any, path: str, slot: Any = None) -> Any:
     """Return the class registered as ``name``; only registered names are ever looked up.
 
@@ -242,8 +232,7 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
     Raises:
         ConfigError: an unknown name, or not what ``slot`` accepts.
     """
-    slot = _current_slot(name, slot)
-    name, accepted = component_name(registered_name(name, path, slot)), _accepted_roles(slot)
+    name, accepted = registered_name(name, path, slot), _accepted_roles(slot)
     role = find_role(name, path, slot)
     try:
         cls = role.get(name)
@@ -318,13 +307,6 @@ def find_role(name: Any, path: str, slot: Any = None) -> Role:
             f"{path}: must be one of {' or '.join(accepted)}, but '{name}' is one of {owners[0]}."
         )
     return ROLES[owners[0]]
-
-
-def _current_slot(name: Any, slot: Any) -> Any:
-    """Return the slot, or the component's current role if it has moved out of the role named."""
-    if isinstance(slot, str) and isinstance(name, str) and name.startswith(f"{slot}/"):
-        return component_name(name).partition("/")[0]
-    return slot
 
 
 def _accepted_roles(slot: Any) -> list[tuple[str, Any]]:

@@ -20,10 +20,6 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from registry._compat.signatures import accepts_old_names
-from registry.pickles import opens_old_pickles
-from registry.plain_types import register_with_torch
-
 T = TypeVar("T")
 FROM_DATASET = "the dataset (data.train, data.test)"
 FROM_SECOND_VIEW = "transforms/second_view"
@@ -181,7 +177,6 @@ def get_producer(cls: Any, name: str) -> str:
 
 
 @_document_fields
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Batch:
     """One batch of data."""
@@ -312,9 +307,7 @@ class Landmarks:
         _check_shapes(self)
 
 
-@accepts_old_names
 @_document_fields
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Encoding:
     """The output of an encoder; the encoder's ``fills`` names the fields that are set."""
@@ -364,7 +357,6 @@ class Pose:
 
 
 @_document_fields
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Appearance:
     """The encoded appearance of the source image."""
@@ -385,7 +377,6 @@ class Appearance:
 
 
 @_document_fields
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layers:
     """The layers of a composited image."""
@@ -400,7 +391,6 @@ class Layers:
 
 
 @_document_fields
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Motion:
     """The dense motion that warps the source image into the driving image."""
@@ -679,7 +669,6 @@ class Outputs:
 
 for _class in (Landmarks, Encoding, Appearance, Layers, Motion, Outputs):  # so that parts export
     torch.export.register_dataclass(_class, serialized_type_name=f"{__name__}.{_class.__name__}")
-register_with_torch()  # some of these classes are defined before torch is imported
 
 
 def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping, Set
 from dataclasses import fields
 from typing import Any
 
-from registry._compat.built_in_bases import find_later_fills
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, get_producer, has_field
 from registry.errors import ConfigError
 from registry.typecheck import is_shipped
@@ -135,7 +134,7 @@ def _undeclared_fields(pipeline: Any, filled: Set[str]) -> set[str]:
             or type(component).__module__.startswith("components.")
         ):
             continue
-        if not set(getattr(component, "fills", ())) - find_later_fills(component):
+        if not getattr(component, "fills", ()):
             undeclared |= {f"{output}.{field.name}" for field in fields(cls)}
     return undeclared
 

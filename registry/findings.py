@@ -12,10 +12,9 @@ import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Literal, SupportsIndex, cast
+from typing import Any, Literal, cast
 
 from registry.advice import reword
-from registry.plain_types import CHECKPOINT_PROTOCOL, stored_as_plain
 
 Severity = Literal["info", "note", "warning", "error"]
 
@@ -25,11 +24,10 @@ INNER_PACKAGES = frozenset({"registry", "components", "zoo", "torch", "contextli
 _collected: ContextVar[list[Finding] | None] = ContextVar("collected", default=None)
 
 
-@stored_as_plain
 class Finding(str):
     """The result of a check. As a string, it is its message, so it fits any list of notes.
 
-    JSON and YAML store only the message, and `to_dict` gives them the rest. For a checkpoint
+    JSON stores only the message, and `to_dict` gives it the rest. For YAML, or for a checkpoint
     that ``torch.load`` must read without this class, store ``str(finding)``.
 
     Args:
@@ -56,12 +54,9 @@ class Finding(str):
         vars(finding).update(code=code, template=template, severity=severity, values=values)
         return finding
 
-    def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
-        state = dict(vars(self))
-        if int(protocol) <= CHECKPOINT_PROTOCOL:  # torch.load refuses a path or an array
-            state["values"] = self.to_dict()["values"]
+    def __reduce__(self) -> tuple[Any, ...]:
         literal = self.replace("{", "{{").replace("}", "}}")
-        return Finding, (self.code, literal), state
+        return Finding, (self.code, literal), vars(self)
 
     @property
     def line(self) -> str:

@@ -6,7 +6,6 @@ A pretrained network that is trained to lower its own loss learns to ignore its 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Set
-from contextlib import nullcontext
 from typing import Any
 
 import torch
@@ -40,7 +39,7 @@ def freeze_evaluating_networks(losses: Mapping[str, nn.Module]) -> Iterator[str]
 
 
 def freeze_pretrained_networks(
-    losses: Mapping[str, nn.Module], nodes: Mapping[str, Any], also_seeded: bool = False
+    losses: Mapping[str, nn.Module], nodes: Mapping[str, Any]
 ) -> dict[str, list[nn.Parameter]]:
     """Freeze the networks of losses whose weights are given, and not drawn at random.
 
@@ -50,7 +49,6 @@ def freeze_pretrained_networks(
     Args:
         losses: by name.
         nodes: their configs, by name.
-        also_seeded: freeze the layers that a loss draws with a generator of its own too.
 
     Returns:
         The parameters that have been frozen, by a warning that names their network.
@@ -60,7 +58,7 @@ def freeze_pretrained_networks(
         path = f"losses.{name}"
         if not any(_is_trainable(network) for _, network in _iter_networks(losses[name])):
             continue
-        with nullcontext() if also_seeded else _DefaultGenerator():
+        with _DefaultGenerator():
             given, fixed = _find_given_parameters(node, path)
         for key, network in _iter_networks(losses[name]):
             for inner, part in _iter_pretrained(network, key, given, fixed):

@@ -36,7 +36,7 @@ def stated_framing(cfg: Mapping[str, Any]) -> Framing:
 
 def is_built_in_dataset(node: Mapping[str, Any] | None) -> bool:
     """Return whether one of our classes reads the frames of a dataset's config."""
-    return unwrap_node(node).get("type") in (*DATASETS.built_in(), "datasets/video_folder")
+    return unwrap_node(node).get("type") in DATASETS.built_in()
 
 
 def stated_options(node: Mapping[str, Any] | None) -> Framing:

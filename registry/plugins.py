@@ -22,7 +22,6 @@ from importlib.metadata import EntryPoint, entry_points
 from importlib.util import find_spec
 from pathlib import Path
 
-from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding, warn
 
@@ -143,7 +142,6 @@ def find_module_file(module: str) -> Path | None:
     return Path(spec.origin) if spec is not None and spec.origin else None
 
 
-@accepts_old_names
 def import_local(modules: Sequence[str], saved_dirs: Iterable[Path] = ()) -> None:
     """Import the modules that a config names in ``plugins``.
 

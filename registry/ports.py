@@ -7,8 +7,6 @@ from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from registry.plain_types import stored_as_plain
-
 Ports = tuple[str, ...]  # the type of ``reads`` and ``fills``; an entry is a name or a Port
 
 
@@ -39,7 +37,6 @@ Channels = int | str | Callable[[Sizes], Sequence[int]] | None
 Layout = Literal["map", "vector", "any"]
 
 
-@stored_as_plain
 class Port(str):
     """The name of a field in ``reads`` or ``fills``, with its channels, stride and range.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import dataclass
 from typing import Any
 
 from registry.subjects import Mask
@@ -50,7 +50,6 @@ class RawClip:
     xy: Array | None = None
     visible: Array | None = None
     scene: Array | None = None
-    _: KW_ONLY  # so that the fields of a subclass keep their positions
     subject_masks: Sequence[Mask | None] = ()
     camera_steps: Array | None = None
     finding: Mapping[str, Any] | None = None

@@ -17,14 +17,7 @@ from typing import Any
 from mmengine.registry import Registry
 
 from registry import plugins
-from registry._compat.built_in_bases import is_built_in
-from registry._compat.later_members import LaterDefault
-from registry._compat.registered_classes import adapt_component
-from registry._compat.tables import COMPONENTS, LATER_COMPONENTS, LATER_DEFAULTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
-from registry.findings import Finding, show
-
-NAME_TAKEN = "your '{name}' replaces the built-in one, also in shipped configs. Rename yours."
 
 
 def _check_components_package() -> None:
@@ -63,9 +56,7 @@ class Role(Registry):  # type: ignore[misc]
     def names(self) -> list[str]:
         """Return all known names, sorted, without importing any component."""
         plugin_names = plugins.component_names(self.name)
-        return sorted(
-            {*self.built_in(), *plugin_names, *self.module_dict} - set(RETIRED_COMPONENTS)
-        )
+        return sorted({*self.built_in(), *plugin_names, *self.module_dict})
 
     def built_in(self) -> list[str]:
         """Return the names of the built-in components."""
@@ -85,8 +76,7 @@ class Role(Registry):  # type: ignore[misc]
         owners = [name for name, cls in self.module_dict.items() if cls.__name__ == class_name]
         for name in self.built_in():
             if name.partition("/")[2].replace("_", "") == class_name.replace("_", "").lower():
-                others = [str(owner) for owner in owners if owner != name]
-                return others[0] if len(others) == 1 and name in LATER_COMPONENTS else name
+                return name
         return str(owners[0]) if len(owners) == 1 else None
 
     def __contains__(self, key: str) -> bool:
@@ -100,10 +90,6 @@ class Role(Registry):  # type: ignore[misc]
             ConfigError: the name is unknown, its file registers another, or its plugin is broken.
         """
         key = key if "/" in key else self.find(key) or key
-        if key in COMPONENTS:
-            return ROLES[COMPONENTS[key].partition("/")[0]].get(COMPONENTS[key])
-        if key in RETIRED_COMPONENTS and key.startswith(f"{self.name}/"):
-            importlib.import_module(RETIRED_COMPONENTS[key])
         if key not in self.module_dict:
             if key.count("/") > 1 and key not in self.names():
                 plugins.refresh()
@@ -149,22 +135,14 @@ class Role(Registry):  # type: ignore[misc]
         names = [module_name] if isinstance(module_name, str) else module_name or ()
         for name in names:
             module_path = f"components.{name.replace('/', '.')}"
-            if module.__module__ != module_path and name in LATER_COMPONENTS:
-                importlib.import_module(module_path)  # later, it would find its name taken
-                force = force or is_built_in(self.get(name))
-                show(Finding("name_taken", NAME_TAKEN, name=name))
-            elif module.__module__ != module_path and name in self.built_in():
+            if module.__module__ != module_path and name in self.built_in():
                 raise ConfigError(
                     f"'{name}' cannot be registered by {module.__module__}: it is {module_path}."
                 )
         super()._register_module(module, module_name, force)
-        for name in names or [module.__name__]:
-            adapt_component(name, module, self.get, self.name)
         for name, value in role_defaults(self.name).items():
             if not hasattr(module, name):
-                is_later = name in LATER_DEFAULTS and not callable(value)
-                may_hide = is_later and not is_built_in(module)
-                setattr(module, name, LaterDefault(module, name, value) if may_hide else value)
+                setattr(module, name, value)
 
     @property
     def singular(self) -> str:

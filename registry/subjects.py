@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from registry.findings import Finding
-from registry.pickles import opens_old_pickles
 from registry.type_aliases import Array
 
 Box = tuple[float, float, float, float]
@@ -118,7 +117,6 @@ class Mask:
         return np.unpackbits(bits, count=math.prod(self._shape)).reshape(self._shape) > 0
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class SubjectTrack:
     """One subject in T consecutive frames.
@@ -156,7 +154,6 @@ class SubjectTrack:
         return self.candidate.label if self.candidate else UNKNOWN
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class Subjects:
     """The subjects of a recording.

@@ -8,7 +8,6 @@ from numbers import Real
 from typing import Any
 
 from registry.errors import did_you_mean
-from registry.pickles import opens_old_pickles
 
 THRESHOLDS_KEY = "predict_thresholds"  # the argument of a pipeline that takes them
 
@@ -31,10 +30,7 @@ RANGES: dict[str, tuple[float, float]] = {
 }
 
 
-# A model that was stored without these values gets the defaults, so a default must never change.
-# Give a better value in a recipe instead.
-@opens_old_pickles
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PredictThresholds:
     """The settings of detection, following, zoom and decoding; a package stores all of them.
 
@@ -180,7 +176,6 @@ class PredictThresholds:
     decode_frames_behind: int = 128
     decode_frames_ahead: int = 32
 
-    # A new field comes last, since programs may give the others by position.
     min_relative_score: float = 0.0
     flow_interval: int = 1
     flow_side: int = 128

@@ -5,6 +5,7 @@ A value is valid if it matches its argument's annotation and lies within ``LIMIT
 
 from __future__ import annotations
 
+import inspect
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import is_dataclass
@@ -15,7 +16,6 @@ from typing import Annotated, Any, Literal, TypeAlias, Union, get_args, get_orig
 
 import numpy as np
 
-from registry._compat.signatures import current_signature
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import RESIZE_ARGUMENTS, SIZE_ARGUMENTS, as_size, is_pair, require_square
 
@@ -66,7 +66,7 @@ def get_arguments(cls: Any) -> dict[str, Parameter] | None:
     """Return the keyword arguments of ``cls``; None if it accepts any (``**kwargs``)."""
     if getattr(cls.__init__, "__module__", "") == "torch.nn.modules.module":
         return {}  # nn.Module's own constructor has **kwargs, but refuses them
-    parameters = current_signature(cls).parameters
+    parameters = inspect.signature(cls).parameters
     if any(p.kind is p.VAR_KEYWORD for p in parameters.values()):
         return None
     return {key: p for key, p in parameters.items() if p.kind is not p.VAR_POSITIONAL}
@@ -114,7 +114,7 @@ def check_values(cls: Any, arguments: Mapping[str, Any], path: str, name: str = 
         low, high = LIMITS.get(key, (-MAX_NUMBER if name else 0, MAX_NUMBER))
         if not is_shipped(cls):  # its depth may be that of a ResNet-101
             high = max(high, MAX_COUNT)
-        if name and low == 1 and current_signature(cls).parameters[key].default == 0:
+        if name and low == 1 and inspect.signature(cls).parameters[key].default == 0:
             low = 0
         argument_path = f"{path}.{key}" if path else key
         check_type(arguments[key], hint, argument_path, f" of {name}" if name else "", (low, high))

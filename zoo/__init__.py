@@ -39,7 +39,6 @@ def _check_origin() -> None:
 
 _check_origin()
 
-from zoo._compat import import_paths as _import_paths  # noqa: E402
 from zoo.catalog.entry import Entry as Entry  # noqa: E402
 from zoo.catalog.index import register_index as register_index  # noqa: E402
 from zoo.models.listing import list_entries as list  # noqa: E402
@@ -114,7 +113,7 @@ __all__ = ["Entry", "list", "names", "register_index", *_LAZY_IMPORTS]
 
 def __getattr__(name: str) -> Any:
     if name not in _LAZY_IMPORTS:
-        return _import_paths.lookup(__name__, name)
+        raise AttributeError(f"module '{__name__}' has no attribute '{name}'")
     try:
         return getattr(import_module(_LAZY_IMPORTS[name]), name)
     except ImportError:

@@ -42,9 +42,6 @@ class Gaussian(nn.Module):
     reads: Ports = (HEATMAPS,)
     fills = ("cov", "prob", "score")
 
-    # for pickles of earlier releases
-    _scores_mass = False
-
     def __init__(
         self,
         *,

@@ -42,10 +42,6 @@ class StateClips:
         source: the ``datasets/clips`` that supplies the ``extra`` of each window, if any.
     """
 
-    # for pickles of earlier releases
-    tempo = 0.0
-    source: Any = None
-
     def __init__(
         self,
         states: Array,

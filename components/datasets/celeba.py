@@ -51,7 +51,6 @@ class CelebA(MapStyleDataset):
     edges = ((0, 2), (1, 2), (2, 3), (2, 4), (3, 4))
     flip_pairs = ((0, 1), (3, 4))
 
-    _face_box: tuple[int, int, int, int] | None = None  # for pickles of earlier releases
     _is_training_split = False
 
     def __init__(

@@ -80,10 +80,6 @@ class Figures(GeneratedClips):
     _name = NAME
     image_size: int
 
-    # for pickles of earlier releases
-    _pose_files: Sequence[Path] = ()
-    _pose_counts: Sequence[int] = ()
-
     def __init__(
         self,
         *,

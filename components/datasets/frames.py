@@ -250,14 +250,6 @@ class Frames(MapStyleDataset):
         images = [clips.root / STORE_FILE] if isinstance(clips, FrameStore) else clips.list_files()
         return [*images, *filter(Path.is_file, labels)]
 
-    @property
-    def _found_files(self) -> list[Path]:
-        """`source_files` as releases before 0.9.0 listed them, with the damaged images."""
-        if not isinstance(self._clips, FileFrames) or not self._clips.damage:
-            return []
-        labels = [Path(self._annotations)] if self._annotations else []
-        return list(filter(Path.is_file, [*self._clips.found_files, *labels]))
-
     def describe_framing(self) -> Framing:
         """Return how its frames are made from the files, which a trained model records."""
         return self._clips.describe_framing()

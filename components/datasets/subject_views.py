@@ -160,7 +160,7 @@ class SubjectViews(MapStyleDataset):
         Raises:
             ConfigError: none of the masks lies in its frame.
         """
-        call_optional(self.frame_dataset, "prepare", "cache", cache)
+        call_optional(self.frame_dataset, "prepare", cache)
         clips = {clip for clip, _ in self._places}
         if any(self._store.finding(clip).get("rough_masks") for clip in clips):
             write_line(ROUGH_MASKS)

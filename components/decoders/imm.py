@@ -79,7 +79,7 @@ class Imm(ImageDecoder):
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
         drawn = match_memory_format(drawn.to(features.dtype), features)
         x = self.climb(torch.cat((features, drawn), dim=1))
-        x = x[:, : self._num_channels]
+        x = x[:, : self.out_channels]
         return self._with_opacity(x / self.white_level, x)
 
     def example(self, make: Example) -> tuple[Any, ...]:

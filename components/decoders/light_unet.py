@@ -56,7 +56,7 @@ class LightUNet(ImageDecoder):
         width: int = 16,
         out_channels: int = 4,
     ) -> None:
-        super().__init__(out_channels, default=LightUNet.out_channels)
+        super().__init__(out_channels)
         inputs = num_landmarks + appearance_channels
         self.net = Net(inputs=inputs, width=width, outputs=width)
         self.last = nn.Sequential(

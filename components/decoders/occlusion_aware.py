@@ -41,8 +41,6 @@ class OcclusionAware(nn.Module):
     Differs: ``blend`` and ``skips`` are MRAA's; FOMM's network generates every pixel
     """
 
-    _skips = False  # for pickles of earlier releases
-
     def __init__(
         self,
         *,

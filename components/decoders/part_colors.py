@@ -49,7 +49,7 @@ class PartColors(ImageDecoder):
         colors = need(appearance, "codes", "encoders/part_colors (model.appearance_encoder)")
         cover = drawn.sum(dim=1, keepdim=True)
         image = torch.einsum("bpc,bphw->bchw", colors.to(drawn), drawn) / (cover + MIN_COVER)
-        if self._num_channels > RGB:
+        if self.out_channels > RGB:
             image = torch.cat((image, cover.clamp_max(1)), dim=1)
         return enlarge(image, self.size)
 

@@ -9,8 +9,8 @@ import cv2
 import numpy as np
 import torch
 from numpy.typing import NDArray
+from torch import nn
 
-from components._compat.centernet import ReleasedCenterNet
 from components.data.media.resize import resize_by_halving
 from registry.contract import Batch, Outputs, as_encoding, need
 from registry.instances import Detections
@@ -28,7 +28,7 @@ MIN_SEPARATION, MIN_SEPARATION_OF_SEVERAL = 0.15, 0.06
 
 
 @DETECTORS.register_module("detectors/centernet")
-class CenterNet(ReleasedCenterNet):
+class CenterNet(nn.Module):
     """encoder -> a heatmap of centres and a map of sizes -> a square crop around each instance.
 
     Args:

@@ -33,8 +33,7 @@ def is_dataset(dataset: Any, *names: str) -> bool:
 def describe_left_out(dataset: Any, split: str) -> list[str]:
     """Return lines on what the dataset ``data.SPLIT`` leaves out, guesses or changes."""
     if is_dataset(dataset, "poses"):
-        base: Any = DATASETS.get("datasets/poses")  # a subclass may have its own use for the name
-        return list(base.list_remarks(dataset))
+        return list(dataset.list_remarks())
     return list(_describe_short_clips(dataset, split))
 
 

@@ -53,10 +53,6 @@ class FramePairs:
         dataset: such a dataset, or one that wraps it.
     """
 
-    # for pickles of earlier releases
-    _frames: Any = None
-    _longest: range = range(0)
-
     def __init__(self, dataset: Any) -> None:
         frames = unwrap_dataset(dataset)
         clips = [clip for _, clip in frames.clip_ranges()]

@@ -11,13 +11,11 @@ from torch.func import functional_call
 
 from components.layers.conv import Conv2d
 from registry.contract import Encoding, need
-from registry.pickles import fills_old_pickles
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
 
 @ENCODERS.register_module("encoders/adapted")
-@fills_old_pickles(head=None)
 class Adapted(nn.Module):
     """Keep the core's kernels W frozen, and learn a matrix A per layer that turns them into A W.
 
@@ -35,8 +33,6 @@ class Adapted(nn.Module):
     Source: sanchez sec 3
     Differs: the official new layer replaces the core's last one, and reads its features
     """
-
-    _num_maps: int | None = None  # for pickles of earlier releases
 
     def __init__(
         self, *, core: Encoder, num_maps: int | None = None, core_maps: int | None = None

@@ -43,7 +43,6 @@ class Anchored(nn.Module):
     """
 
     anchors: Tensor
-    _final_strength = 0.0  # for pickles of earlier releases
 
     def __init__(
         self,

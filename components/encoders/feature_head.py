@@ -27,7 +27,6 @@ from components.ops.warp import warp
 from registry.contract import Encoding, as_encoding, need
 from registry.data.deferred_images import identify_rows
 from registry.data.feature_cache import FrozenLayer, active_feature_cache
-from registry.pickles import fills_old_pickles
 from registry.ports import Port, Ports
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
@@ -39,7 +38,6 @@ PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals
 
 
 @ENCODERS.register_module("encoders/feature_head")
-@fills_old_pickles(slopes=None)
 class FeatureHead(nn.Module):
     """Project features, estimate the foreground, and compute one map per landmark within it.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32, plane
-from registry._compat.signatures import accepts_old_names
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -45,7 +44,6 @@ class Alignment(nn.Module):
         )
 
 
-@accepts_old_names
 def alignment(prob: Tensor, view_prob: Tensor, positions: Tensor, view_positions: Tensor) -> Tensor:
     """Return E|u|^2 + E|T(v)|^2 - 2 E[u] E[T(v)] of each landmark.
 

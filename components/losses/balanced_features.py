@@ -42,7 +42,6 @@ class BalancedFeatures(nn.Module):
     Differs: the official code calls the divisor a running average, but keeps none
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     reads = ("render", "batch.target")
     fetches_weights = True
 
@@ -60,7 +59,7 @@ class BalancedFeatures(nn.Module):
         weight: float = 1.0,
     ) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.vgg = Perceptual(
             weights=weights,
             name=name,
@@ -82,7 +81,7 @@ class BalancedFeatures(nn.Module):
             _masked_error(a, b, batch.weight)
             for a, b in zip(self.vgg.features(render), target_features)
         ]
-        return self._weight * balance_error(torch.stack(errors), self.usual).sum()
+        return self.weight * balance_error(torch.stack(errors), self.usual).sum()
 
 
 def _masked_error(a: Tensor, b: Tensor, mask: Tensor | None) -> Tensor:

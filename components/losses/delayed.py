@@ -22,13 +22,11 @@ class Delayed(nn.Module):
     Source: bkind sec 3
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
-
     def __init__(self, *, loss: Loss, start: int, weight: float = 1.0) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.loss, self.reads = loss, loss.reads
         self.warmup = Warmup(start)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        return self._weight * self.warmup().floor() * self.loss(outputs, batch)
+        return self.weight * self.warmup().floor() * self.loss(outputs, batch)

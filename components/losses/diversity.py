@@ -28,7 +28,6 @@ class Diversity(nn.Module):
     """
 
     reads: tuple[str, ...] = ("landmarks.prob",)
-    _both_views = False  # for pickles of earlier releases
 
     def __init__(self, *, weight: float = 1.0, patch: int = 4, both_views: bool = False) -> None:
         super().__init__()

@@ -25,12 +25,11 @@ class FeatureMatching(nn.Module):
     Source: monkeynet sec 3.4; fomm sec B
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     reads = ("image_critic.features",)
 
     def __init__(self, *, weights: Sequence[float], weight: float = 1.0) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.weights = tuple(weights)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -43,4 +42,4 @@ class FeatureMatching(nn.Module):
             )
         means = [(at_least_float32(a) - at_least_float32(b)).abs().mean() for a, b in pairs]
         total = sum(weight * mean for weight, mean in zip(self.weights, means))
-        return self._weight * cast(Tensor, total)
+        return self.weight * cast(Tensor, total)

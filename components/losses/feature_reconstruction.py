@@ -40,11 +40,6 @@ class FeatureReconstruction(nn.Module):
 
     reads: tuple[str, ...] = ("decoded_features", "features", "foreground")
 
-    # for pickles of earlier releases
-    moving = 0.0
-    _unusual = 0.0
-    _changed = 0.0
-
     def __init__(
         self,
         *,

@@ -49,9 +49,6 @@ class FlowPoints(nn.Module):
     reads: tuple[str, ...] = ("landmarks", "source_landmarks", "batch.driving", "batch.source")
     needs_motion = True
 
-    # for pickles of earlier releases
-    _squared = True
-
     def __init__(
         self, *, weight: float = 1.0, variance: float = 0.01, warmup: int = 0, squared: bool = True
     ) -> None:

@@ -30,8 +30,6 @@ class ForegroundMask(nn.Module):
 
     reads = ("layers.mask", "foreground")
 
-    target = "foreground"  # for pickles of earlier releases
-
     def __init__(
         self, *, weight: float = 1.0, target: Literal["foreground", "finder_mask"] = "foreground"
     ) -> None:

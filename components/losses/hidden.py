@@ -34,7 +34,6 @@ class Hidden(nn.Module):
     """
 
     reads = ("landmarks.prob", "batch.keypoints", "batch.visible")
-    skip_unlabelled = False  # for pickles of earlier releases
 
     def __init__(
         self,

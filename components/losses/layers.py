@@ -33,7 +33,6 @@ class Layers(nn.Module):
     Source: none
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     reads = ("layers", "batch.target", "batch.scene", "batch.source", "batch.source_scene")
 
     def __init__(
@@ -46,7 +45,7 @@ class Layers(nn.Module):
         weight: float = 1.0,
     ) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.weights = (mask, foreground, background)
         self.pos_weight = pos_weight
 
@@ -68,7 +67,7 @@ class Layers(nn.Module):
             errors.append(_weighted_l1(layers.foreground, target, foreground))
         errors.append(_weighted_l1(layers.background, scene, background_weight))
         total: Tensor = sum(weight * error for weight, error in zip(self.weights, errors))  # type: ignore[assignment]
-        return self._weight * total
+        return self.weight * total
 
 
 def _weighted_l1(image: Tensor, target: Tensor, weight: Tensor) -> Tensor:

@@ -28,12 +28,11 @@ class PartWindow(nn.Module):
     Differs: squared error only; the official code can also use the absolute error
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     reads = ("render", "landmarks", "batch.target")
 
     def __init__(self, *, radius: float = 0.1, threshold: float = 0.2, weight: float = 1.0) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.radius, self.threshold = radius, threshold
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -45,7 +44,7 @@ class PartWindow(nn.Module):
         if batch.weight is not None:
             window = window * batch.weight
         error = (window * (render - target).square()).sum(dim=(-2, -1))
-        return self._weight * error.mean()
+        return self.weight * error.mean()
 
 
 def part_window(xy: Tensor, height: int, width: int, radius: float, threshold: float) -> Tensor:

@@ -47,8 +47,8 @@ class Perceptual(nn.Module):
             downloads torchvision's VGG-16 from the Hub, for ``backbone="vgg16"``. With ``name``:
             ``timm``, ``hf:OWNER/REPO[@REVISION]`` (both download once), a file, or ``random``.
         name: a model of timm (``resnet18``) in place of the VGG, so that ``backbone``, ``relu`` and
-            ``width`` have no effect. A config that also has ``width`` returns to that VGG with
-            ``weights`` set to ``random``, or to ``torchvision`` or a file with ``width=64``.
+            ``width`` have no effect. With ``weights="random"`` and a ``width`` below 64, the loss
+            uses that narrow VGG instead, whose random filters are much cheaper.
         feature_scale: multiplies the features of a timm model, but not the tap ``input``.
         backbone: ``vgg19`` or ``vgg16``.
         taps: ``input`` and convolutions (``conv1_2``) to compare. Of a timm model, ``layer0`` is
@@ -118,6 +118,8 @@ class Perceptual(nn.Module):
         self.factors = [round(1 / scale) for scale in scales]
         if any(scale * factor != 1 for scale, factor in zip(scales, self.factors)):
             raise ValueError(f"scales must be 1, 1/2, 1/3, 1/4 and so on, not {tuple(scales)}.")
+        if name is not None and weights == "random" and width < 64:
+            name, feature_scale = None, 1.0
         self.taps, self.distance, self.input_size = list(taps), distance, input_size
         self.relu = relu
         self.weight = weight

@@ -48,7 +48,6 @@ class Regions(nn.Module):
     Source: none
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     _spill = SPILL_WEIGHT
     reads = ("landmarks.cov", "source_landmarks", "batch.extra.cutouts")
 
@@ -65,7 +64,7 @@ class Regions(nn.Module):
         spill: float = SPILL_WEIGHT,
     ) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self._spill = spill
         self.columns, self.segmentation, self.cover = columns, segmentation, cover
         self.compactness, self.layout, self.fading = compactness, layout, Warmup(layout_steps)
@@ -102,11 +101,11 @@ class Regions(nn.Module):
         spread = (areas * (determinant / shares).log()).sum() / (2 * areas.sum() + 1)
         total = total + self.compactness * spread
         if outputs.layers is None:
-            return self._weight * total
+            return self.weight * total
         target = Cutout.from_channels(cutouts[:, 1])
         error = target.mask - at_least_float32(need(outputs.layers, "mask"))
         total = total + self.cover * torch.maximum(error, -self._spill * error).mean()
-        return self._weight * total
+        return self.weight * total
 
     def example(self, make: Example) -> tuple[Any, ...]:
         def make_pose() -> Any:

@@ -34,12 +34,11 @@ class ScoredState(nn.Module):
     Source: none
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     reads = ("states", "true_states")
 
     def __init__(self, *, steps: int = 20, pose: float = 2.0, weight: float = 1.0) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.steps, self.pose = steps, pose
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -58,7 +57,7 @@ class ScoredState(nn.Module):
             (score, SCORE_WEIGHT),
         )
         terms = [weight * (weights * error.abs()).sum() for error, weight in errors]
-        return self._weight * sum(terms[1:], terms[0]) / (weights.sum() + 1e-3)
+        return self.weight * sum(terms[1:], terms[0]) / (weights.sum() + 1e-3)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         states = [make.uniform(3, make.landmarks, 6) for _ in self.reads]

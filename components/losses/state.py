@@ -24,12 +24,11 @@ class State(nn.Module):
     Differs: the factorized paper does not name its loss
     """
 
-    _weight = 1.0  # private, since a subclass may apply a ``weight`` of its own
     reads = ("states", "true_states")
 
     def __init__(self, *, distance: Literal["l2", "l1"] = "l2", weight: float = 1.0) -> None:
         super().__init__()
-        self._weight = weight
+        self.weight = weight
         self.distance = distance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -37,6 +36,6 @@ class State(nn.Module):
         target = need(outputs, "true_states", "pipelines/forecast")
         error = at_least_float32(predicted) - at_least_float32(target)
         if self.distance == "l2":
-            return self._weight * error.square().mean()
+            return self.weight * error.square().mean()
         points, rest = error[..., :2].abs(), error[..., 2:].abs()
-        return self._weight * (points.mean() + rest.mean() if rest.shape[-1] else points.mean())
+        return self.weight * (points.mean() + rest.mean() if rest.shape[-1] else points.mean())

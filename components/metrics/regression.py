@@ -82,8 +82,6 @@ class Regression(KeypointScore):
 
     fits = True
 
-    # for pickles of earlier releases
-    penalty = 0.0
     _fit_tallies = ("fit_predictions", "fit_targets", "fit_names")
 
     def __init__(

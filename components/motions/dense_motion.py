@@ -20,7 +20,6 @@ from components.ops.image.isotropic import (
     to_isotropic,
 )
 from components.ops.warp import warp
-from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
@@ -61,7 +60,6 @@ class DenseMotion(nn.Module):
     derive_arguments = staticmethod(fit_hourglass)
     fills = ("weights", "visibility", "drawn")
     moves_background = True
-    _draw_regions = False  # for pickles of earlier releases
 
     def __init__(
         self,
@@ -147,7 +145,6 @@ class DenseMotion(nn.Module):
         return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
 
 
-@accepts_old_names
 def local_motions(
     landmarks: Landmarks,
     source_landmarks: Landmarks,

@@ -40,9 +40,6 @@ class Detector(BasePipeline):
     critic_parts = ()
     connect_parts: Any = staticmethod(connect_detector)
 
-    # for pickles of earlier releases
-    fit_encoder = False
-
     def __init__(
         self,
         *,
@@ -83,7 +80,7 @@ class Detector(BasePipeline):
             self.bottleneck.learn(torch.from_numpy(np.stack(poses)))
         return dataset
 
-    def _landmarks(self, images: Tensor) -> Landmarks:
+    def find_landmarks(self, images: Tensor) -> Landmarks:
         if self.tta_rotations == 1:
             return read_landmarks(self.bottleneck, self.encoder(images))
         return self.bottleneck(self._mean_over_rotations(images))

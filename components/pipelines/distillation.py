@@ -76,14 +76,11 @@ class Distillation(BasePipeline):
             # keypoints are the teacher's once `prepare` has run
             xy = self._teach(driving) if batch.keypoints is None else batch.keypoints
             target = Landmarks(xy=xy)
-        return Outputs(landmarks=self._landmarks(driving), teacher_landmarks=target)
+        return Outputs(landmarks=self.find_landmarks(driving), teacher_landmarks=target)
 
     def find_landmarks(self, images: Tensor) -> Landmarks:
         """Return the landmarks (B, K, 2) of images (B, 3, H, W), found at the ``input_size``."""
         return read_landmarks(self.bottleneck, self.encoder(shrink(images, self.input_size)))
-
-    def _landmarks(self, images: Tensor) -> Landmarks:
-        return Distillation.find_landmarks(self, images)
 
     def _teach(self, images: Tensor) -> Tensor:
         xy = self._teacher_landmarks(images)

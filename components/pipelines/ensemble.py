@@ -10,7 +10,6 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components._compat.centernet import check_is_detector
 from components.ops.confidence import MIN_SCORE
 from components.ops.flips import flip_order
 from components.ops.gaussians import spatial_softmax
@@ -58,7 +57,6 @@ class Ensemble(Detector):
         min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
         instance_detector: such as ``detectors/centernet``. The commands and ``zoo.predict`` cut the
             images for this pipeline out of whole frames with it; its own methods take such crops.
-            A pipeline with ``single`` and ``detect``, as detectors were in 0.3.0, also fits.
         tracker: gives the detector's instances their identities in a video of several animals. None
             means ``trackers/appearance`` with its defaults.
         predict_thresholds: those values of :class:`registry.thresholds.PredictThresholds` that
@@ -96,8 +94,6 @@ class Ensemble(Detector):
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:
             raise ValueError(f"feature_weight={feature_weight} must be from 0 to 1.")
-        if instance_detector is not None:
-            check_is_detector(instance_detector)
         self.feature_encoder, self.prior = feature_encoder, prior
         self.feature_weight = 0.0 if feature_encoder is None else feature_weight
         self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration

@@ -18,7 +18,7 @@ from components.ops.landmark_states import constant_velocity, from_states, to_st
 from components.ops.regions import find_silhouette
 from components.rendering.animation import RenderingMixin, as_renders, find_poses
 from components.rendering.context_background import context_background
-from components.rendering.methods import drawing_method, find_layer_names, own_method
+from components.rendering.methods import find_layer_names
 from components.training.parameter_groups import with_other_parameters
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
@@ -70,11 +70,6 @@ class Forecast(RenderingMixin, BasePipeline):
     task = "forecasting"
     fills = frozenset({"states", "true_states"})
     infers = frozenset({"states", "true_states", "frames"})
-
-    # for pickles of earlier releases
-    mirror = False
-    tempo = 0.0
-    context_background = False
 
     def __init__(
         self,
@@ -196,14 +191,7 @@ class Forecast(RenderingMixin, BasePipeline):
         earlier = frames[:, :-1] if self.context_background else frames[:, :0]
         if earlier.shape[-2:] != last.shape[-2:]:
             earlier = enlarge(earlier, last.shape[-2:]).to(last)
-        yield from self._iter_frames(torch.cat((earlier, last[:, None]), dim=1), states)
-
-    def _iter_frames(self, frames: Tensor, states: Tensor) -> Iterator[Tensor]:
-        """Like ``_iter_renders``, but through the ``render`` of a subclass that has its own."""
-        render = own_method(self, "render")
-        if render is None or self.context_background:  # render takes no earlier frames
-            return self._iter_renders(frames, states)
-        return iter(render(frames[:, -1], states).unbind(dim=1))
+        yield from self._iter_renders(torch.cat((earlier, last[:, None]), dim=1), states)
 
     def _to_pose(self, state: Tensor) -> Landmarks:
         """Return the landmarks of a state (B, K, S)."""
@@ -218,11 +206,7 @@ class Forecast(RenderingMixin, BasePipeline):
         """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S)."""
         kept = self._find_unpredicted_shapes(frames[:, -1])
         path = [replace(self._to_pose(state), **kept) for state in states.unbind(dim=1)]
-        animate = own_method(self.image_pipeline, "animate")
-        if animate is not None and not self.context_background:  # it may need the whole path
-            yield from (image.clamp(0, 1) for image in animate(frames[:, -1], path))
-            return
-        render = drawing_method(self, "renderer")(frames[:, -1])
+        render = self.renderer(frames[:, -1])
         background = None
         for outputs in map(render, path):
             if not self.context_background:
@@ -265,9 +249,8 @@ class Forecast(RenderingMixin, BasePipeline):
             (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
         Source: factorized sec 4.3
         """
-        iterate = drawing_method(self, "iter_forecast")
-        chosen = () if condition is None else (condition,)  # a subclass may not take one
-        return torch.stack(list(iterate(frames, steps, frames[:, -1], *chosen)), dim=1)
+        renders = self.iter_forecast(frames, steps, frames[:, -1], condition)
+        return torch.stack(list(renders), dim=1)
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs of the image pipeline."""
@@ -319,7 +302,7 @@ class Forecast(RenderingMixin, BasePipeline):
         return Outputs(
             states=predicted,
             true_states=states[:, self.context :],
-            frames=torch.stack(list(self._iter_frames(frames, predicted)), dim=1),
+            frames=torch.stack(list(self._iter_renders(frames, predicted)), dim=1),
         )
 
     def _split_clip(self, batch: Batch) -> tuple[Tensor, Tensor, int]:

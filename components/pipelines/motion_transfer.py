@@ -77,9 +77,6 @@ class MotionTransfer(RenderingPipeline):
 
     task = "motion-transfer"
 
-    # for pickles of earlier releases
-    fit_encoder = False
-
     def __init__(
         self,
         *,
@@ -143,12 +140,12 @@ class MotionTransfer(RenderingPipeline):
 
         reduced = self._reduce(source)
         if self.joint:
-            both = self._landmarks(torch.cat((reduced, self._reduce(driving))))
+            both = self.find_landmarks(torch.cat((reduced, self._reduce(driving))))
             source_landmarks = map_tensors(both, lambda tensor: tensor.chunk(2)[0])
             landmarks = map_tensors(both, lambda tensor: tensor.chunk(2)[1])
         else:
-            source_landmarks = self._landmarks(reduced)
-            landmarks = self._landmarks(driving)
+            source_landmarks = self.find_landmarks(reduced)
+            landmarks = self.find_landmarks(driving)
         background_motion = self._background_motion(source, driving)
         motion = self.motion(reduced, landmarks, source_landmarks, *background_motion)  # T_{S<-D}
         features = self.decoder.encode(source)
@@ -162,7 +159,7 @@ class MotionTransfer(RenderingPipeline):
             pairs = feature_pairs(self.decoder, features, driving, motion)
             outputs["moved_features"], outputs["driving_features"] = zip(*pairs)
         if batch.warped is not None:
-            outputs["warped_landmarks"] = self._landmarks(batch.warped)
+            outputs["warped_landmarks"] = self.find_landmarks(batch.warped)
         if self.image_critic is not None:
             target = need(batch, "target")
             condition = self._critic_condition(landmarks)
@@ -202,9 +199,6 @@ class MotionTransfer(RenderingPipeline):
     def find_landmarks(self, images: Tensor) -> Landmarks:
         """Return the landmarks (B, K, 2) of images (B, 3, H, W), found at the ``working_size``."""
         return read_landmarks(self.bottleneck, self.encoder(self._reduce(images)))
-
-    def _landmarks(self, image: Tensor) -> Landmarks:
-        return MotionTransfer.find_landmarks(self, image)
 
     def _render(
         self,
@@ -269,7 +263,10 @@ class MotionTransfer(RenderingPipeline):
         driving = need(batch, "driving")
         if batch.source is None:
             return self.predict(driving)
-        landmarks, source_landmarks = self._landmarks(driving), self._landmarks(batch.source)
+        landmarks, source_landmarks = (
+            self.find_landmarks(driving),
+            self.find_landmarks(batch.source),
+        )
         background_motion = self._background_motion(batch.source, driving)
         reduced, features = self._reduce(batch.source), self.decoder.encode(batch.source)
         motion = self.motion(reduced, landmarks, source_landmarks, *background_motion)
@@ -297,7 +294,7 @@ class MotionTransfer(RenderingPipeline):
             with motion, render and, if there is a compositor, layers
         """
         reduced = self._reduce(image)
-        encoded = image, reduced, self._landmarks(reduced), self.decoder.encode(image)
+        encoded = image, reduced, self.find_landmarks(reduced), self.decoder.encode(image)
 
         @torch.no_grad()
         def render_poses(landmarks: Landmarks) -> Outputs:

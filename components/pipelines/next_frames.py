@@ -11,7 +11,7 @@ from components.base_pipeline import BasePipeline
 from components.layers.condition import Choice, conditioned, find_condition
 from components.ops.latent_noise import fixed_noise
 from components.training.gan_single_backward import critic_scores
-from registry.contract import Batch, Landmarks, Outputs, need
+from registry.contract import Batch, Outputs, need
 from registry.protocols import Critic, FramePredictor
 from registry.roles import PIPELINES
 
@@ -78,9 +78,6 @@ class NextFrames(BasePipeline):
         """
         predictor = conditioned(self.predictor, condition, len(frames))
         return predictor(frames, steps)[:, -steps:].clamp(0, 1)
-
-    def _landmarks(self, images: Tensor) -> Landmarks:
-        return Landmarks(xy=images.new_zeros(len(images), 0, 2))
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:

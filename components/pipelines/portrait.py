@@ -27,7 +27,6 @@ from components.rendering.portrait.head_warping import HeadWarper
 from components.rendering.portrait.poses import ClipDriver, bend
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.findings import Finding, warn
-from registry.pickles import fills_old_pickles
 from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
 from registry.roles import DETECTORS, PIPELINES
 
@@ -35,7 +34,6 @@ MIN_OTHER_SCORE = 0.8  # relative to the first face's; a collar may just pass mi
 
 
 @PIPELINES.register_module("pipelines/portrait")
-@fills_old_pickles(face_finder=None)
 class Portrait(RenderingMixin, BasePipeline):
     """Find both faces -> match them -> track the clip's -> move the picture's -> composite.
 

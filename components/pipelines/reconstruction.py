@@ -13,7 +13,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components._compat.decoder_sizes import may_have_own_strides, select_inputs
 from components.base_pipeline import RenderingPipeline, read_landmarks
 from components.layers.image_pool import ImagePool
 from components.ops.backend.transfer import upload
@@ -42,6 +41,7 @@ from components.wiring.connections import (
     connect_feature_decoder,
     connect_rasterizer,
 )
+from components.wiring.decoder_sizes import may_have_own_strides, select_inputs
 from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
 from registry.contract import (
@@ -57,7 +57,6 @@ from registry.contract import (
     nested,
 )
 from registry.image_size import ImageSize, as_pair
-from registry.pickles import fills_old_pickles
 from registry.protocols import (
     AppearanceEncoder,
     Bottleneck,
@@ -80,7 +79,6 @@ INFERENCE_FIELDS = {
 
 
 @PIPELINES.register_module("pipelines/reconstruction")
-@fills_old_pickles(feature_decoder=None, prior_rasterizer=None)
 class Reconstruction(RenderingPipeline):
     """encoder -> bottleneck -> rasterizer -> decoder, with the appearance from another image.
 
@@ -121,10 +119,6 @@ class Reconstruction(RenderingPipeline):
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
     """
-
-    # for pickles of earlier releases
-    cuts_foreground = False
-    _judges_landmarks = False
 
     def __init__(
         self,
@@ -183,9 +177,7 @@ class Reconstruction(RenderingPipeline):
         self.appearance_encoder = appearance_encoder
         self.compositor = compositor
         self.prior = prior
-        if prior_rasterizer is not None:  # a subclass may use this name for itself
-            self.prior_rasterizer = prior_rasterizer
-            self._judges_landmarks = True
+        self.prior_rasterizer = prior_rasterizer
         self.prior_image_critic = prior_image_critic
         self.prior_image_history = None
         if prior_image_critic is not None and prior_image_history:
@@ -234,7 +226,7 @@ class Reconstruction(RenderingPipeline):
             yield from (*FEATURE_FIELDS, f"extra.{SOURCE_FEATURES}")
         if self.scene_critic is not None:
             yield "scene_critic"
-        if self.uses_prior and not self._judges_landmarks:
+        if self.uses_prior and self.prior_rasterizer is None:
             yield "prior_drawn"
         if self.isolate_bottleneck:
             yield from ("redrawn", "prior_landmarks")
@@ -282,7 +274,7 @@ class Reconstruction(RenderingPipeline):
                 self.scene_critic, second_half, second_half.roll(1, 0), first_half
             )
             outputs["scene_critic"] = scores
-        if self._judges_landmarks and self.prior is not None and batch.poses is not None:
+        if self.prior_rasterizer is not None and self.prior is not None and batch.poses is not None:
             draw = self.prior_rasterizer
             real = draw(Landmarks(xy=batch.poses))
             outputs["pose_critic"] = self.prior(draw(pose.landmarks), real)

@@ -38,9 +38,9 @@ class Regression(BasePipeline):
 
     def forward(self, batch: Batch) -> Outputs:
         """Predict the keypoints of the driving image."""
-        return Outputs(landmarks=self._landmarks(need(batch, "driving")))
+        return Outputs(landmarks=self.find_landmarks(need(batch, "driving")))
 
-    def _landmarks(self, images: Tensor) -> Landmarks:
+    def find_landmarks(self, images: Tensor) -> Landmarks:
         xy = need(predict_with_grad(self.image_pipeline, images), "landmarks").xy
         with torch.autocast(xy.device.type, enabled=False):  # bfloat16 would be off by pixels
             keypoints = self.linear(xy.flatten(1).to(self.linear.weight.dtype))

@@ -204,7 +204,7 @@ class Student(BasePipeline):
         found: Landmarks = need(self.read_maps(maps, subject_maps, images.shape[-2:]), "landmarks")
         return replace(found, extra={**found.extra, "mask": found.extra["mask"].flip(-1)})
 
-    def _landmarks(self, images: Tensor) -> Landmarks:
+    def find_landmarks(self, images: Tensor) -> Landmarks:
         return self.look(images, self.compute_maps)
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:

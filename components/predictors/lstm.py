@@ -11,12 +11,10 @@ from components.layers import recurrent
 from components.layers.condition import Condition, add_condition
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
-from registry.pickles import fills_old_pickles
 from registry.roles import PREDICTORS
 
 
 @PREDICTORS.register_module("predictors/lstm")
-@fills_old_pickles(condition=None)
 class Lstm(nn.Module):
     """Map a state and its last change to the next change; autoregressive after the context.
 

@@ -40,7 +40,6 @@ class EdgeGraph(nn.Module):
     """
 
     fills: Ports = (Port("drawn", channels=1, blank=0),)
-    _stride = 1  # for pickles of earlier releases
 
     def __init__(
         self,

@@ -34,7 +34,6 @@ from components.data.sources.label_matching import match_frames
 from components.data.store.recordings import Outcome, Recordings
 from components.data.subjects.find import (
     FILE_FINDER,
-    LABEL_FREE_FINDER,
     MOTION_FINDER,
     STUDENT_FINDER,
     TRACKED_FINDER,
@@ -48,7 +47,6 @@ from components.data.subjects.selection import divide_selection
 from registry.errors import OptionError
 from registry.findings import with_origin
 from registry.io.folders import LeftOut
-from registry.pickles import fills_old_pickles
 from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
 from registry.roles import DETECTORS, READERS
@@ -69,15 +67,6 @@ class _Search(NamedTuple):
 
 
 @READERS.register_module("readers/video")
-@fills_old_pickles(
-    _finder=None,
-    _prompt=None,
-    _selections=lambda old: {old.recordings[0].source: old._prompt},
-    default_finder=LABEL_FREE_FINDER,
-    earlier_crops=lambda _: {},
-    _default_finders=lambda _: {},
-    earlier_finders=lambda _: {},
-)
 class Video:
     """One clip per tracked subject, while it is visible; without `autocrop`, one per recording.
 

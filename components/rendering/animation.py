@@ -4,24 +4,35 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 import torch
 from torch import Tensor
 
-from components._compat.rendering import KeepsSubmodules, ReleasedRendering
-from components.rendering.methods import drawing_method, draws
+from components.rendering.methods import find_layer_names
 from components.rendering.relative_motion import relative_motion
 from registry.contract import Landmarks, Outputs, need
+from registry.optional_methods import find_method
 from registry.protocols import Driver, Renders
 
 
-def as_renders(pipeline: Any, edits: bool = False) -> Renders | None:
-    """Return a pipeline with every attribute of the protocol; None if it does not draw.
+class Rendering:
+    """A pipeline that draws, with the defaults of all that ``Renders`` leaves optional."""
 
-    With ``edits``, a pipeline that has an ``edit`` of its own draws with that.
-    """
-    return ReleasedRendering(pipeline, edits) if draws(pipeline) else None
+    def __init__(self, pipeline: Any) -> None:
+        self.renderer = pipeline.renderer
+        self.driver = find_method(pipeline, "driver")
+        self.working_size = getattr(pipeline, "working_size", None)
+        self.layer_names: Sequence[str] = find_layer_names(pipeline)
+        # the pipeline's own method, since a loaded model would resize the images
+        self.predict = partial(
+            getattr(pipeline, "pipeline_class", type(pipeline)).predict, pipeline
+        )
+
+
+def as_renders(pipeline: Any) -> Renders | None:
+    """Return a pipeline with every attribute of the protocol; None if it does not draw."""
+    return cast(Renders, Rendering(pipeline)) if find_method(pipeline, "renderer") else None
 
 
 def find_poses(pipeline: Any, images: Tensor) -> Landmarks:
@@ -49,13 +60,13 @@ def start_animation(
     Shapes:
         (1, 3, H, W), (1, 3, S, S) -> function of (T, 3, S, S) to Outputs with render (T, 3, H, W)
     """
-    driver = drawing_method(model, "driver") or partial(landmark_driver, partial(find_poses, model))
+    driver = find_method(model, "driver") or partial(landmark_driver, partial(find_poses, model))
     drive = driver(source, initial, adapt_scale)
-    render = drawing_method(model, "renderer")(source)
+    render = model.renderer(source)
     return torch.no_grad()(lambda frames: render(drive(frames)))
 
 
-class RenderingMixin(KeepsSubmodules):
+class RenderingMixin:
     """Gives a pipeline that implements ``Renders`` the methods with which programs draw."""
 
     working_size: int | None = None
@@ -69,7 +80,7 @@ class RenderingMixin(KeepsSubmodules):
         Shapes:
             (B, 3, H, W), T Landmarks -> T of (B, 3, H, W)
         """
-        render = drawing_method(self, "renderer")(image)
+        render = self.renderer(image)
         return [need(render(pose), "render") for pose in path]
 
     def edit(self, image: Tensor, landmarks: Landmarks) -> Tensor:

@@ -58,7 +58,7 @@ def fit_to_prior(pipeline: nn.Module, cache: RunCache) -> Tensor | None:
     """Pass the prior's poses (N, K, 2) to each part that has ``learn_prior_poses``; return them."""
     poses = read_prior_poses(cache.prior, cache.prior_size, cache.seed)
     for part in pipeline.modules() if poses is not None else ():
-        call_optional(part, "learn_prior_poses", "poses", poses)
+        call_optional(part, "learn_prior_poses", poses)
     return poses
 
 
@@ -119,5 +119,5 @@ def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torc
         if method == "learn_motion_masks":
             chosen = [index for index, usable in places if usable]
         for part in encoder.modules():
-            if learn_masks := find_method(part, method, 1):
+            if learn_masks := find_method(part, method):
                 learn_masks(iter_masked_images(frames, chosen, device))

@@ -33,8 +33,6 @@ class ColorJitter:
     Differs: always in this order; torchvision and FOMM shuffle the four
     """
 
-    _second_view = False  # for pickles of earlier releases
-
     def __init__(
         self,
         *,

@@ -52,7 +52,6 @@ class CutAndPaste:
 
     fills = ("cutouts",)
     subtracts_background = True
-    _cropped = False  # for pickles of earlier releases
 
     def __init__(
         self,

@@ -17,8 +17,6 @@ from components.visualization.landmarks import make_palette, overlay
 from registry.config.sections import parse_section
 from registry.contract import Outputs, need
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
-from registry.errors import format_error
-from registry.findings import Finding, warn
 from registry.protocols import Forecasts
 
 if TYPE_CHECKING:
@@ -87,22 +85,7 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
 def _try_animation(pipeline: Any, source: Tensor) -> Callable[[Tensor], Outputs] | None:
     """Return the function that animates a source (1, 3, H, W); None if the pipeline cannot."""
     model = as_renders(pipeline)
-    if model is None:
-        return None
-    if not hasattr(pipeline, "animator"):  # then its renderer or edit may serve another purpose
-        try:
-            need(start_animation(model, source, None)(source), "render")
-        except Exception as error:
-            message = (
-                "{pipeline} is shown without an animation ({error}). If it is meant to draw, "
-                "compare it with registry.protocols.Renders."
-            )
-            finding = Finding(
-                "no_animation", message, pipeline=type(pipeline).__name__, error=format_error(error)
-            )
-            warn(finding, stacklevel=2)
-            return None
-    return start_animation(model, source, None)
+    return None if model is None else start_animation(model, source, None)
 
 
 def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.ndarray]:

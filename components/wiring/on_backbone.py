@@ -19,8 +19,8 @@ from registry.protocols import Bottleneck, Encoder
 
 PROBE_SIDES = (128, 256)  # of the images with which the replaced encoder is measured
 NUM_FEATURES = 128
-# The head has a layer for features only if the encoder that it replaces returned any in 0.6.0.
-FORMERLY_WITHOUT_FEATURES = {
+# A head in place of these encoders gives only maps, since their papers read nothing else.
+MAPS_ONLY = {
     f"components.encoders.{name}"
     for name in (
         *("autolink", "fusion", "image_to_skeleton", "imm", "keypoint_hourglass", "monkeynet"),
@@ -52,7 +52,7 @@ def on_backbone(encoder: Encoder, bottleneck: Bottleneck, backbone: Encoder | No
     cast(nn.Module, bottleneck).train(was_training)
     while attribute := WRAPPERS.get(type(encoder).__module__):
         encoder = getattr(encoder, attribute)
-    if cast(nn.Module, encoder).forward.__module__ in FORMERLY_WITHOUT_FEATURES:
+    if cast(nn.Module, encoder).forward.__module__ in MAPS_ONLY:
         probes = [Encoding(maps=probe.maps) for probe in probes]
     return cast(Encoder, BackboneHead(backbone, probes, num_landmarks))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 from collections.abc import Mapping, MutableMapping, Set
 from dataclasses import dataclass, field
@@ -9,7 +10,6 @@ from inspect import Parameter
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from registry._compat.signatures import current_signature
 from registry.build import build_to_fill, get_slot, is_component, is_setting, resolve
 from registry.composition.inferences import Inference, inference
 from registry.composition.misfit import find_parts, get_node
@@ -63,7 +63,7 @@ class Draft:
 
     def get_arguments(self, path: str) -> dict[str, Any]:
         """Return the arguments of a part with its defaults; a missing one is ``REQUIRED``."""
-        parameters = current_signature(self.get_class(path)).parameters.values()
+        parameters = inspect.signature(self.get_class(path)).parameters.values()
         named = [p for p in parameters if p.kind not in (p.VAR_KEYWORD, p.VAR_POSITIONAL)]
         return {**{p.name: p.default for p in named}, **get_node(self.cfg, path)}
 

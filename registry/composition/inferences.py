@@ -26,8 +26,6 @@ MESSAGES = {
     "init_shared": "{key}: {config} gets the same {parts}",
     "init_dropped": "{key} is dropped: the weights of {config} no longer fit",
     "init_unchanged": "{error} So its model stays as it is.",
-    "init_uncorrected": "{key}: as the weights of train.init, it precedes its config's correction",
-    "uncorrected": "{error} So the config is taken as it was before its correction in 0.8.0.",
     "init_value": "{key} = {value!r}, as the weights of train.init were trained",
 }
 

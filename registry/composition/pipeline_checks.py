@@ -141,7 +141,7 @@ def _describe_unpublishable(pipeline: Any, cfg: Mapping[str, Any], images: Tenso
 def _use_as_published(model: Any, images: Tensor) -> None:
     """Make the calls of the commands."""
     landmarks = model.to(images.device).predict(images).landmarks
-    if forecast := find_method(model, "forecast", 2):
+    if forecast := find_method(model, "forecast"):
         forecast(images[:, None].expand(-1, max(model.frames, 1), -1, -1, -1), 1)
-    elif renderer := find_method(model, "renderer", 1):
+    elif renderer := find_method(model, "renderer"):
         renderer(images)(landmarks)

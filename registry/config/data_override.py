@@ -34,7 +34,6 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
-from registry._compat import configs as compat
 from registry.config.edits import Edit, walk
 from registry.config.files import is_resolved, move_custom_imports, read_config, unused_variables
 from registry.config.inheritance import MERGED_KEYS
@@ -146,7 +145,7 @@ def read_with_data(
     sections: dict[str, Any] = {
         key: variables[key] for key in ("data", "evaluate") if key in variables
     }
-    return merged | compat.translate_config(sections)
+    return merged | sections
 
 
 def check_data_file(

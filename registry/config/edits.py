@@ -15,8 +15,9 @@ from registry.typecheck import check_values, get_arguments
 NETWORK_ARGUMENTS = ("name", "weights")  # choose a backbone
 # Other parts have arguments of these names, which mean something else.
 OWN_ARGUMENTS = {"warps/tps_solved": ("scale",)}
-# A part that gains an argument does not inherit it, or a released swap would give another model.
-LATER_ARGUMENTS = {
+# What a part inherits only from another one of these: a stride that suits Gaussians would blur thin
+# lines, and only one pipeline draws its prior with a rasterizer of its own.
+UNINHERITED_ARGUMENTS = {
     "pipelines/reconstruction": ["prior_rasterizer"],
     "rasterizers/edge_graph": ["stride"],
     "rasterizers/shares": ["stride"],
@@ -90,7 +91,7 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
             node = dict(walk(cfg)).get(path)
             if not (isinstance(old, Mapping) and isinstance(node, dict)):
                 continue
-            if old.get("type", new_type) in (new_type, node.get("type")):  # also by a former name
+            if old.get("type", new_type) in (new_type, node.get("type")):
                 continue
             try:
                 cls = resolve(node.get("type", ""), path)
@@ -106,7 +107,7 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
             dropped = [name for name in inherited if not _takes(cls, node, name)]
             if _is_other_network(cls, old):
                 dropped += [n for n in inherited if n in NETWORK_ARGUMENTS and n not in dropped]
-            own = [*OWN_ARGUMENTS.get(str(old["type"]), ()), *_find_later_arguments(cls, old)]
+            own = [*OWN_ARGUMENTS.get(str(old["type"]), ()), *_find_uninherited(cls, old)]
             dropped += [n for n in inherited if n in own and n not in dropped]
             for name in dropped:
                 del node[name]
@@ -119,11 +120,11 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
     return rows
 
 
-def _find_later_arguments(cls: Any, old: Mapping[str, Any]) -> list[str]:
-    """Return what a part has gained since it could first be swapped in for the old one."""
+def _find_uninherited(cls: Any, old: Mapping[str, Any]) -> list[str]:
+    """Return the arguments that a new part takes, but not from the old one."""
     module = next(base for base in cls.__mro__ if "__init__" in vars(base)).__module__
     name = module.removeprefix("components.").replace(".", "/")
-    return [] if old["type"] in LATER_ARGUMENTS else LATER_ARGUMENTS.get(name, [])
+    return [] if old["type"] in UNINHERITED_ARGUMENTS else UNINHERITED_ARGUMENTS.get(name, [])
 
 
 def _is_other_network(cls: Any, old: Mapping[str, Any]) -> bool:

@@ -9,16 +9,12 @@ from pathlib import Path
 from typing import Any
 
 from registry import plugins
-from registry._compat import configs as compat
-from registry._compat.tables import VARIABLES
 from registry.config.edits import Edit
 from registry.config.inheritance import BASE_KEY, MERGED_KEYS, ConfigFile
 from registry.config.locations import SHIPPED_CONFIG_DIR as SHIPPED_CONFIG_DIR
 from registry.config.locations import config_name as config_name
-from registry.config.locations import find_config as find_config
 from registry.config.locations import locate_config as locate_config
 from registry.config.option_values import AmbiguousList
-from registry.config.options import apply_option
 from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupported_key_error
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import YAML_SUFFIXES, read_json
@@ -26,6 +22,7 @@ from registry.config.variables import bound_names, find_unpinned_use
 from registry.errors import ConfigError, did_you_mean, format_error
 from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square
+from registry.migrations.configs import migrate_config
 from registry.typecheck import check_json_types, to_plain
 
 RESOLVED_CONFIG_MESSAGE = (
@@ -55,8 +52,6 @@ def read_config(
         ConfigError: the file cannot be read or does not hold a config.
     """
     label = describe_source(source)
-    if isinstance(source, Path) and (replacement := compat.replaced_config(source)):
-        return _read_replacement(*replacement, variables)
     if isinstance(source, Path) and source.suffix == ".json" and variables:
         raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(source, next(iter(variables))))
     with _reading(label):
@@ -81,7 +76,8 @@ def read_config(
             subject = f"the section '{key}'" if expected is dict else f"'{key}'"
             raise ConfigError(f"{label}: {subject} must be a {type_name}, not {cfg[key]!r}.")
     normalized = json.loads(json.dumps(cfg))  # tuples become lists, as in config.json
-    return compat.translate_config(normalized)
+    is_stored = isinstance(source, Path) and is_resolved(source)
+    return migrate_config(normalized) if is_stored else dict(normalized)
 
 
 def _is_note(key: Any, value: Any) -> bool:
@@ -115,8 +111,7 @@ def used_variables(path: Path) -> set[str]:
 def unused_variables(path: Path) -> set[str]:
     """Return the names that a file and its bases assign but do not use."""
     file = _parse(path)
-    unused = file.assigned_names() - file.used_names()
-    return unused | {VARIABLES[name] for name in unused if name in VARIABLES}
+    return file.assigned_names() - file.used_names()
 
 
 def move_custom_imports(cfg: dict[str, Any], saved_dirs: Sequence[Path] = ()) -> None:
@@ -154,7 +149,7 @@ def _reading(label: str) -> Iterator[None]:
 
 def _parse(path: Path) -> ConfigFile:
     with _reading(str(path)):
-        return ConfigFile.parse(find_config(path))
+        return ConfigFile.parse(locate_config(path))
 
 
 def _evaluate(path: Path, variables: Mapping[str, Any], edits: list[Edit] | None) -> dict[str, Any]:
@@ -164,7 +159,7 @@ def _evaluate(path: Path, variables: Mapping[str, Any], edits: list[Edit] | None
     if variables.keys() - assigned:  # such as one that is only assigned under an if
         assigned |= {name for each in file.walk() for name in bound_names(each.tree)} - {BASE_KEY}
     for key in variables:
-        if assigned.isdisjoint((key, *compat.old_variables(key))):
+        if key not in assigned:
             if key in UNSUPPORTED_KEYS:
                 raise unsupported_key_error(key)
             hint = did_you_mean(key, sorted(assigned))
@@ -230,7 +225,7 @@ def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[
         inherited = {name for base in child.bases for name in base.assigned_names()}
         known = {*MERGED_KEYS, *UNSUPPORTED_KEYS, *inherited}
         for key in child.assignments if inherited else ():
-            is_known = key in known or key in used or VARIABLES.get(key) in inherited
+            is_known = key in known or key in used
             # a dict is reported as an unknown section
             if not is_known and not isinstance(cfg.get(key, {}), Mapping):
                 hint = did_you_mean(key, sorted({*MERGED_KEYS, *inherited}))
@@ -238,16 +233,3 @@ def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[
                 if child is file:
                     raise ConfigError(message)
                 warn(Finding("unused_variable", "{text}", text=message, key=key))
-
-
-def _read_replacement(
-    file: Path, options: Mapping[str, Any], variables: dict[str, Any]
-) -> dict[str, Any]:
-    """Read the successor of a config of an earlier release: a file plus fixed options."""
-    cfg = read_config(
-        file, {key: value for key, value in options.items() if "." not in key} | variables
-    )
-    for key, value in options.items():
-        if "." in key and key.partition(".")[0] not in variables:
-            apply_option(cfg, key, value)
-    return cfg

@@ -19,7 +19,6 @@ from typing import Any
 from mmengine.config import Config
 
 from registry import plugins
-from registry._compat import configs as compat
 from registry.config.edits import Edit, walk
 from registry.config.locations import SHIPPED_CONFIG_DIR, locate_base
 from registry.config.runner_keys import RUNNER_KEYS, find_conflict, keep_later_settings
@@ -161,10 +160,7 @@ class ConfigFile:
 
     def _execute(self, variables: Mapping[str, Any], bases: Sequence[Mapping[str, Any]]) -> Any:
         values = dict(variables)
-        for key, value in variables.items():
-            if key not in self.assignments:
-                values |= dict.fromkeys(compat.old_variables(key), value)
-        pinned = dict(values)
+        pinned = dict(variables)
         is_shipped = self.path.parent == SHIPPED_CONFIG_DIR
         values[BASE_KEY] = [f"base{index}.py" for index in range(len(bases))]
         originals = {name: node.value for name, node in self.assignments.items() if name in values}

@@ -14,7 +14,7 @@ from registry.config.data_override import read_with_data
 from registry.config.edits import Edit, changed_values
 from registry.config.files import RESOLVED_CONFIG_MESSAGE, is_resolved, read_bases, read_config
 from registry.config.inheritance import MERGED_KEYS
-from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable
+from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.options import select_variables
 from registry.config.sections import is_recipe
 from registry.config.swaps import find_swaps
@@ -220,4 +220,4 @@ def find_init_config(name: str, folders: Sequence[Path]) -> Path | None:
         for folder in (*folders, SHIPPED_CONFIG_DIR)
         for suffix in CONFIG_SUFFIXES
     )
-    return next((file for file in files if is_readable(file)), None)
+    return next((file for file in files if file.is_file()), None)

@@ -5,32 +5,24 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import dataclass, field, fields
-from functools import partial
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeAlias
 
+import yaml
 from mmengine.config import Config
 
-from registry._compat.configs import AliasedDict
-from registry._compat.tables import VARIABLES
 from registry.config.edits import walk
 from registry.config.files import is_resolved, used_variables
 from registry.config.inheritance import MERGED_KEYS
-from registry.config.locations import is_readable, locate_config
+from registry.config.locations import locate_config
 from registry.config.sections import parse_section
 from registry.findings import Finding
-from registry.plain_types import (
-    CHECKPOINT_PROTOCOL,
-    find_representers,
-    register_with_torch,
-    stored_as_plain,
-)
 from registry.type_aliases import PathLike
 
 ConfigRef: TypeAlias = PathLike | Mapping[str, Any] | Config
 _ABSENT = object()
-_CONFIG_MARK = "_is_config"  # an attribute of the OrderedDict that a checkpoint gives back
+CHECKPOINT_PROTOCOL = 2  # of pickle, which torch.save uses
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,26 +30,21 @@ class LoadRecord:
     """The arguments of ``load_config``, and the top-level variables that they gave.
 
     Attributes:
-        options: these include the variables that a program has ``edited`` since.
-        first_options: those with which the file was read at first.
+        options: these include the variables that a program has edited since.
     """
 
     file: Path
     options: Mapping[str, Any]
     data: Path | None
     variables: Mapping[str, Any]
-    edited: tuple[str, ...] = ()
-    first_options: Mapping[str, Any] = field(default_factory=dict)
 
 
-@stored_as_plain
-class LoadedConfig(AliasedDict):
+class LoadedConfig(dict[str, Any]):
     """A resolved config. Its copies keep its ``record``, but no file stores that."""
 
     def __init__(self, items: Any = (), record: LoadRecord | None = None) -> None:
-        super().__init__(items, VARIABLES)
+        super().__init__(items)
         self.record = record
-        register_with_torch()
 
     def copy(self) -> LoadedConfig:
         """Return a shallow copy."""
@@ -72,21 +59,12 @@ class LoadedConfig(AliasedDict):
         if int(protocol) > CHECKPOINT_PROTOCOL:
             return dict, (), None, None, iter(self.items())
         # A user's checkpoint must open without this library, and torch.load refuses to call dict.
-        return OrderedDict, (), {_CONFIG_MARK: True}, None, iter(self.items())
+        return OrderedDict, (), None, None, iter(self.items())
 
 
-def _represent_ordered(otherwise: Any, dumper: Any, value: Mapping[str, Any]) -> Any:
-    """Write a config from a checkpoint as a dict, and any other OrderedDict as YAML would."""
-    if hasattr(value, _CONFIG_MARK):
-        return dumper.represent_dict(value)
-    by_base = filter(None, map(dumper.yaml_multi_representers.get, OrderedDict.__mro__))
-    represent = otherwise or next(by_base, type(dumper).represent_undefined)
-    return represent(dumper, value)
-
-
-for _representer in find_representers():
-    _otherwise = _representer.yaml_representers.get(OrderedDict)
-    _representer.add_representer(OrderedDict, partial(_represent_ordered, _otherwise))
+# YAML knows a type by its exact class, and not by its base.
+for _dumper in (yaml.SafeDumper, yaml.Dumper):
+    _dumper.add_representer(LoadedConfig, _dumper.represent_dict)
 
 
 def get_load_record(ref: ConfigRef) -> LoadRecord | None:
@@ -118,7 +96,7 @@ def describe_ignored_variables(cfg: Mapping[str, Any]) -> list[Finding]:
         "has an effect only in a .py config that reads it, and not in a saved one or a plain dict."
     )
     file = source_file(cfg)
-    is_code = file is not None and not is_resolved(file) and is_readable(file)
+    is_code = file is not None and not is_resolved(file) and file.is_file()
     read = used_variables(file) if file and is_code else set()
     sections = {key: cfg[key] for key in ("model", "losses", "data") if key in cfg}
     train = parse_section(cfg, "train")

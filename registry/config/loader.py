@@ -17,10 +17,6 @@ from typing import Any
 from mmengine.config import Config
 
 from registry import plugins
-from registry._compat import configs as compat
-from registry._compat.corrected_recipes import allow_muon, resolve_or_uncorrected
-from registry._compat.options import translate_variables, without_regressors_muon
-from registry._compat.signatures import accepts_old_names
 from registry.config import init_from, swaps
 from registry.config.class_names import with_registered_names
 from registry.config.data_override import locate_data, read_with_data, root_options
@@ -43,7 +39,7 @@ from registry.config.loaded import (
     get_load_record,
     merge_changes,
 )
-from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable, locate_config
+from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.options import (
     options_between,
     order_options,
@@ -59,7 +55,6 @@ from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 
 
-@accepts_old_names
 def load_config(
     ref: ConfigRef,
     options: Mapping[str, Any] | None = None,
@@ -102,24 +97,21 @@ def load_config(
     options = without_merge_marks(order_options(pairs))
     record = None
     if isinstance(source, Path):
-        record = LoadRecord(source.absolute(), {}, None, {}, first_options=options)
+        record = LoadRecord(source.absolute(), {}, None, {})
     given = options
     if isinstance(source, Mapping):
         record = get_load_record(source)
         if record and (variables := _find_changed_variables(source, record, options)):
             source = _with_variables(source, record, variables)
-            edited = [name for name in variables if name not in options]
-            record = replace(record, edited=(*record.edited, *edited))
             given = {**variables, **options}
             options = {key: value for key, value in options.items() if key not in variables}
         if data_file is None and (variables := select_variables(options)):
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
-    resolve = partial(_resolve_config, options=options, data=data_file, saved_dirs=saved_dirs)
-    cfg = resolve_or_uncorrected(resolve, source)
+    cfg = _resolve_config(source, options, data_file, saved_dirs)
     if record is None:
-        return compat.with_old_variables(cfg)
+        return cfg
     given = order_options([*record.options.items(), *given.items()])
     data_file = data_file.absolute() if data_file else record.data
     record = replace(record, options=given, data=data_file, variables=copy_variables(cfg))
@@ -143,7 +135,7 @@ def _find_changed_variables(
     changed = [
         key for key in current if key in options or current[key] != record.variables.get(key)
     ]
-    if not changed or is_resolved(record.file) or not is_readable(record.file):
+    if not changed or is_resolved(record.file) or not record.file.is_file():
         return {}
     used = used_variables(record.file) & record.variables.keys()
     return {key: current[key] for key in changed if key in used}
@@ -191,7 +183,6 @@ def _resolve_config(
         saved_dirs: folders of saved configs, from which no plugin is imported.
         chain: names of the init configs that led here; empty for the requested config.
     """
-    options = translate_variables(options, source, data)
     files = [] if is_resolved(source) else inherited_files(Path(str(source)))
     edits: list[Edit] = []
     cfg = read_with_data(data, source, options, bool(chain), edits)
@@ -199,8 +190,7 @@ def _resolve_config(
     import_plugins(cfg, options, saved_dirs)
 
     options, part_options = split_recipe_options(cfg, options)
-    cfg = without_regressors_muon(with_registered_names(cfg), files, edits, options)
-    cfg, options = override(allow_muon(cfg, options), options, edits)
+    cfg, options = override(with_registered_names(cfg), options, edits)
     _check(cfg, source, files, options)
     _complete(cfg, files, edits, options)
 
@@ -214,9 +204,9 @@ def _check(
     cfg: dict[str, Any], source: Source, files: Sequence[Path], options: Mapping[str, Any]
 ) -> None:
     """Check the keys and values of a config; ``files`` is empty for one that was saved."""
-    named = [key for key in RUNNER_KEYS if any(option.startswith(key) for option in options)]
-    if files or named:  # a saved run opens whatever these keys hold; training checks them
-        check_runner_keys(cfg, strict=RUNNER_KEYS if len(files) > 1 else named)
+    is_named = any(option.startswith(RUNNER_KEYS) for option in options)
+    if files or is_named:  # a saved run opens whatever these keys hold; training checks them
+        check_runner_keys(cfg)
     validate(cfg, describe_source(source), allow_notes=not files)
     if files and files[0].parent != SHIPPED_CONFIG_DIR:
         warn_of_ignored_keys(cfg, used_variables(files[0]))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from registry._compat import configs as compat
 from registry.errors import ConfigError, did_you_mean
 from registry.type_aliases import PathLike
 
@@ -17,19 +16,12 @@ SHIPPED_CONFIG_DIR = (
 PACKAGE_PREFIXES = ("keypoint_zoo::", "keypoint-zoo::")  # mmengine's way to name a package's config
 
 
-def find_config(ref: str | Path) -> Path:
-    """Return the file of a shipped config's name or of a path.
+def locate_config(ref: PathLike) -> Path:
+    """Return the file of a shipped config's name, of a path or of a run.
 
     Raises:
         ConfigError: it does not exist; similar names and files are suggested.
     """
-    file = locate_config(ref)
-    replacement = compat.replaced_config(file)
-    return replacement[0] if replacement else file
-
-
-def locate_config(ref: PathLike) -> Path:
-    """Return a path for :func:`read_config`; it may name a config of an earlier release."""
     if not isinstance(ref, (str, os.PathLike)):
         raise ConfigError(
             f"a {type(ref).__name__} is no config. Give the name or the file of one. To start from "
@@ -40,7 +32,7 @@ def locate_config(ref: PathLike) -> Path:
     path = Path(ref)
     is_name = not path.suffix and str(ref) == path.name
     file = SHIPPED_CONFIG_DIR / f"{ref}.py" if is_name else path
-    if is_readable(file):
+    if file.is_file():
         return file
     if (saved := path / "config.json").is_file():  # the folder of a run
         return saved
@@ -74,11 +66,6 @@ def locate_base(name: str, child: Path) -> Path:
     ]
     hint = did_you_mean(shipped.name, sorted({*names} - {child.name}))
     raise ConfigError(f"{child}: there is no base config '{name}'.{hint}")
-
-
-def is_readable(file: Path) -> bool:
-    """Return whether a config exists as a file, or as an alias from an earlier release."""
-    return file.is_file() or compat.replaced_config(file) is not None
 
 
 def config_name(ref: str | Path) -> str:

@@ -9,7 +9,6 @@ from typing import Any
 
 from mmengine.config import Config
 
-from registry._compat import configs as compat
 from registry.build import find_role, is_component, resolve
 from registry.config.option_values import AmbiguousList, parse_value
 from registry.config.runner_keys import RUNNER_KEYS, UNSUPPORTED_KEYS, unsupported_key_error
@@ -91,7 +90,6 @@ def order_options(options: Iterable[tuple[str, Any]]) -> dict[str, Any]:
 
 def expand_key(cfg: Mapping[str, Any], key: str) -> str:
     """Return an option's full key, redirected to a nested ``frame_dataset`` if it belongs there."""
-    key = compat.translate_key(cfg, key)
     section, _, rest = key.partition(".")
     name, _, argument = rest.partition(".")
     node = cfg.get("data", {}).get(name)
@@ -111,7 +109,6 @@ def _redirect(node: Mapping[str, Any], path: str, argument: str) -> str | None:
     ):
         return None
     path += ".frame_dataset"
-    argument = compat.translate_key(inner, argument)
     inner_keys = _known_keys(inner, path)
     if inner_keys is None or argument in inner_keys:
         return f"{path}.{argument}"
@@ -164,12 +161,11 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
         node[last] = deepcopy(value)
         return
     known_keys = _known_keys(node, parent_path)
-    adapted = compat.adapted_arguments(node.get("type"))
-    if known_keys is not None and last not in known_keys | adapted:
+    if known_keys is not None and last not in known_keys:
         raise ConfigError(
             f"--cfg-options: there is no key '{dotted_key}'.{did_you_mean(last, known_keys)}"
         )
-    if last == "type" and is_component(node) and compat.component_name(value) != node["type"]:
+    if last == "type" and is_component(node) and value != node["type"]:
         role = None if "/" in str(value) else find_role(node["type"], parent_path).name
         resolve(value, parent_path, role)  # reports a misspelt name
     node[last] = deepcopy(value)

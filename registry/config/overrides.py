@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
 from registry import plugins
-from registry._compat import configs as compat
 from registry.composition.inferences import add_inferences
 from registry.config import init_from
 from registry.config.class_names import with_registered_names
@@ -72,12 +72,11 @@ def apply_options(
     for key, value in expanded.items():
         section = key.partition(".")[0]
         if ("." in key or key in RUNNER_KEYS) and section not in ("origins", *IMPORT_KEYS):
-            key = compat.translate_key(cfg, key)  # an earlier option may have changed a type
             earlier = deepcopy(cfg)
             apply_option(cfg, key, value)
             named = key.split(".")[1:2] if section == "train" else []
             keep_later_settings(cfg, earlier, named)
-            cfg = with_registered_names(compat.translate_config(cfg))
+            cfg = with_registered_names(json.loads(json.dumps(cfg)))
         applied[key] = value
     # a later optimizer that says nothing of these does not replace them
     optimizer = runner_settings(cfg).get("optim_wrapper", {}).get("optimizer")

@@ -1,13 +1,12 @@
 """The top-level keys of mmengine's Runner: which of them work here, and how they meet ``train``.
 
 Some say what a key of ``train`` says too. Of the two, the one that a child or an option sets later
-holds; to name both in one file is an error. Release 0.4.0 ignored every variable that was no dict,
-so one that cannot work here is left out with a warning, unless its file has a ``_base_``.
+holds; to name both in one file is an error.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import Any
 
@@ -64,46 +63,35 @@ def as_list(node: Any) -> list[Any]:
 
 
 def runner_settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
-    """Return those of mmengine's keys that take effect, without the entries that do not."""
-    return _split_settings(cfg)[0]
+    """Return those of mmengine's keys that are well formed; `check_runner_keys` names the others.
+
+    So the model of a saved run opens whatever these keys hold.
+    """
+    return _well_formed_settings(cfg)[0]
 
 
-def ignored_settings(cfg: Mapping[str, Any]) -> dict[str, str]:
-    """Return those of mmengine's keys that are wholly or partly ignored: key -> why."""
-    return _split_settings(cfg)[1]
-
-
-def _split_settings(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-    settings, ignored = _well_formed_settings(cfg)
-    for key, other, message in _iter_conflicts(settings, _as_dict(cfg.get("train"))):
-        if not isinstance(cfg[other], Mapping):
-            ignored[other] = message
-            _remove_counterpart(settings, key)
-    return settings, ignored
-
-
-def _well_formed_settings(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+def _well_formed_settings(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+    """Return mmengine's keys that can take effect, and what is wrong with each of the others."""
     settings: dict[str, Any] = {}
-    ignored = {}
+    problems = []
     for key in filter(cfg.get, RUNNER_KEYS):
-        value = cfg[key]
-        if key in DICT_KEYS and not isinstance(value, Mapping):
-            ignored[key] = f"{key} must be a dict, not {value!r}."
-        elif key == "find_unused_parameters" and value not in (0, 1):
-            ignored[key] = f"{key} must be True or False, not {value!r}."
-        elif key in ("param_scheduler", "custom_hooks"):
-            usable = []
-            for index, node in enumerate(as_list(value)):
-                try:
-                    _check_entry(key, node, f"{key}[{index}]")
-                    usable.append(node)
-                except ConfigError as error:
-                    ignored[key] = f"{ignored.get(key, '')} {error}".lstrip()
-            if usable and (key == "custom_hooks" or key not in ignored):  # a schedule is one whole
-                settings[key] = usable
-        else:
-            settings[key] = value
-    return settings, ignored
+        try:
+            settings[key] = _parse_setting(key, cfg[key])
+        except ConfigError as error:
+            problems.append(str(error))
+    return settings, problems
+
+
+def _parse_setting(key: str, value: Any) -> Any:
+    if key in DICT_KEYS and not isinstance(value, Mapping):
+        raise ConfigError(f"{key} must be a dict, not {value!r}.")
+    if key == "find_unused_parameters" and value not in (0, 1):
+        raise ConfigError(f"{key} must be True or False, not {value!r}.")
+    if key not in ("param_scheduler", "custom_hooks"):
+        return value
+    for index, node in enumerate(as_list(value)):
+        _check_entry(key, node, f"{key}[{index}]")
+    return as_list(value)
 
 
 def train_overrides(settings: Mapping[str, Any]) -> dict[str, tuple[str, Any]]:
@@ -158,7 +146,7 @@ def keep_later_settings(
         named: keys of ``train`` that the changes name, even if with the same value.
     """
     train, earlier_train = _as_dict(cfg.get("train")), _as_dict(earlier.get("train"))
-    before, after = (_well_formed_settings(each)[0] for each in (earlier, cfg))
+    before, after = runner_settings(earlier), runner_settings(cfg)
     overridden = train_overrides(before)
     for key, (path, _) in train_overrides(after).items():
         is_named = key in named or key not in earlier_train or train.get(key) != earlier_train[key]
@@ -198,39 +186,27 @@ def _remove_counterpart(cfg: dict[str, Any], key: str) -> None:
 
 def find_conflict(cfg: Mapping[str, Any]) -> str:
     """Return a message if a key of ``train`` and one of mmengine set the same thing, else ''."""
-    conflicts = _iter_conflicts(_well_formed_settings(cfg)[0], _as_dict(cfg.get("train")))
-    return next((message for _, _, message in conflicts), "")
-
-
-def _iter_conflicts(
-    settings: Mapping[str, Any], train: Mapping[str, Any]
-) -> Iterator[tuple[str, str, str]]:
-    """Yield the key of ``train``, mmengine's key and a message for each conflict."""
-    for key, (path, _) in train_overrides(settings).items():
+    train = _as_dict(cfg.get("train"))
+    for key, (path, _) in train_overrides(runner_settings(cfg)).items():
         if train.get(key):
-            message = f"train.{key} and {path} set the same thing. Keep only one of them."
-            yield key, path.partition(".")[0], message
+            return f"train.{key} and {path} set the same thing. Keep only one of them."
+    return ""
 
 
-def check_runner_keys(cfg: Mapping[str, Any], strict: Collection[str] = ()) -> None:
+def check_runner_keys(cfg: Mapping[str, Any]) -> None:
     """Check the form of mmengine's keys; their classes are checked when they are built.
-
-    Args:
-        cfg: a config.
-        strict: keys that must take effect; so must every dict.
 
     Raises:
         ConfigError: a setting is malformed, would be ignored, or conflicts with ``train``.
     """
-    settings, ignored = _split_settings(cfg)
-    for key, reason in ignored.items():
-        if key in strict or isinstance(cfg[key], Mapping):
-            raise ConfigError(reason)
+    settings, problems = _well_formed_settings(cfg)
+    if problems:
+        raise ConfigError(problems[0])
     _check_optim_wrapper(settings.get("optim_wrapper", {}))
     for name, hook in settings.get("default_hooks", {}).items():
         _check_default_hook(name, hook, "param_scheduler" in settings)
-    for _, _, message in _iter_conflicts(settings, _as_dict(cfg.get("train"))):
-        raise ConfigError(message)
+    if conflict := find_conflict(cfg):
+        raise ConfigError(conflict)
 
 
 def _check_entry(key: str, node: Any, path: str) -> None:

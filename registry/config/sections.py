@@ -7,22 +7,17 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Annotated, Any, Literal
 
-from registry._compat.signatures import accepts_old_names
 from registry.config.runner_keys import (
     RUNNER_KEYS,
     UNSUPPORTED_KEYS,
     effective_train_section,
-    ignored_settings,
     unsupported_key_error,
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
-from registry.pickles import opens_old_pickles
 from registry.typecheck import Part, check_arguments
 
 
-@accepts_old_names
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Data:
     """The ``data`` section.
@@ -76,8 +71,6 @@ class Group:
     clip: float | None = None
 
 
-@accepts_old_names
-@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Train:
     """The ``train`` section.
@@ -165,7 +158,6 @@ class Train:
             )
 
 
-@accepts_old_names
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evaluate:
     """The ``evaluate`` section.
@@ -243,7 +235,7 @@ def warn_of_ignored_keys(cfg: Mapping[str, Any], used: Collection[str] = ()) -> 
         used: variables that its file reads, and that are therefore no mistake.
     """
     known = (*SECTION_NAMES, *RUNNER_KEYS, "custom_imports")
-    notes = {key: f"{why} It is ignored." for key, why in ignored_settings(cfg).items()}
+    notes = {}
     for key in filter(cfg.get, cfg):
         if key in UNSUPPORTED_KEYS:
             notes[key] = str(unsupported_key_error(key))

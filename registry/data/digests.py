@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from registry.data.loader import LazyDatasets
-from registry.io.provenance import check_unchanged, digest_files, read_record
+from registry.io.provenance import check_unchanged, digest_files
 from registry.runtime import shell
 
 
@@ -25,11 +24,6 @@ def digest_training_data(
         files = [f for f in files if f.suffix != ".png" or not f.absolute().is_relative_to(results)]
         if files:
             digests[f"data.{name}"] = digest_files(files)
-        if found := getattr(dataset, "_found_files", ()):  # an earlier release's run goes on
-            with suppress(OSError):
-                former = digest_files(found)
-                if former == read_record(work_dir).get("inputs", {}).get(f"data.{name}"):
-                    digests[f"data.{name}"] = former
     return digests
 
 

@@ -37,7 +37,6 @@ from torch import Tensor
 from registry.data.deferred_images import identify_images
 from registry.errors import ConfigError, format_error
 from registry.io.atomic import atomic_write
-from registry.pickles import fills_old_pickles
 from registry.runtime.precision import EXACT, installation_tag
 from registry.runtime.progress import write_line
 
@@ -95,7 +94,6 @@ def use_feature_cache(cache: FeatureCache | None) -> Iterator[None]:
         _active.reset(token)
 
 
-@fills_old_pickles(_names=lambda _: {}, _memory=lambda _: {})
 class FeatureCache:
     """Reads features from the disk, and computes and writes those that are missing.
 
@@ -111,11 +109,6 @@ class FeatureCache:
     Attributes:
         enabled: if false, the features are computed at every use.
     """
-
-    # for pickles of earlier releases
-    precision = EXACT
-    _was_used = False
-    _free_bytes = 0
 
     def __init__(
         self,

@@ -6,17 +6,11 @@ from typing import Any
 
 import numpy as np
 
-from registry._compat.later_members import prefer_mixins
-
 MAX_SEED = 2**62
 
 
 class MapStyleDataset:
     """Gives ``dataset[index]`` to a class with ``__len__``, and ``sample`` or ``keypoints``."""
-
-    def __init_subclass__(cls, **kwargs: Any) -> None:
-        super().__init_subclass__(**kwargs)
-        prefer_mixins(cls, MapStyleDataset, "__getitem__")
 
     def __getitem__(self: Any, index: int) -> dict[str, Any]:
         """Return the item of ``sample``; for a dataset of poses, only its ``keypoints`` (J, 2).

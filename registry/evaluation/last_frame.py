@@ -44,7 +44,7 @@ def with_last_frame(
 ) -> dict[str, BatchPredictor]:
     """Return a pipeline's baselines, and this one if it forecasts the clips of a dataset."""
     has_it = any(name.replace(" ", "_") == NAME for name in baselines)
-    forecasts = find_method(pipeline, "forecast", 2) or find_method(pipeline, "forecast", 3)
+    forecasts = find_method(pipeline, "forecast")
     if has_it or not forecasts or len(sample_fixed(dataset, 0).get("frames", ())) < 2:
         return dict(baselines)
     return {NAME: CopyLast(max(pipeline.frames, 1)), **baselines}

@@ -13,7 +13,6 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry._compat.configs import with_first_names
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
@@ -46,7 +45,7 @@ class PredictionCache:
     def __init__(
         self, predictor: BatchPredictor, pipeline: nn.Module, architecture: Any, folder: Path
     ) -> None:
-        text = json.dumps(with_first_names(architecture), sort_keys=True)
+        text = json.dumps(architecture, sort_keys=True)
         digest = hashlib.sha256(text.encode())
         for name, value in pipeline.state_dict().items():
             digest.update(name.encode())

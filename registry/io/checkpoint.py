@@ -1,7 +1,7 @@
 """Checkpoints of a training run: plain types, written atomically, read without running any code.
 
 The file is torch's zip file. Its comment holds a digest of all bytes before the comment, which
-every load checks. Files without a comment, written by earlier versions, rely on the zip's CRCs.
+every load checks. Files without a comment rely on the zip's CRCs.
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ from torch import Tensor, nn
 from registry.errors import ConfigError
 from registry.framing import FRAMING_KEY
 from registry.io.atomic import atomic_write
+from registry.io.provenance import RELEASE
 from registry.legacy_weights import is_legacy_file
+from registry.migrations.configs import RELEASE_KEY, migrate_config
 from registry.optional_methods import accepts
 from registry.runtime import shell
 from registry.runtime.device import select_device
@@ -45,7 +47,7 @@ ADAM_MOMENTS = ("exp_avg", "exp_avg_sq")  # of Adam, besides its "step"
 def save(state: Mapping[str, Any], path: Path) -> None:
     """Write ``state`` atomically: ``path`` holds either the old or the whole new checkpoint."""
     with atomic_write(path, sync=True) as temporary, temporary.open("w+b") as file:
-        torch.save({**state, "sealed": True}, file)
+        torch.save({**state, "sealed": True, RELEASE_KEY: RELEASE}, file)
         file.seek(-2, 2)  # the length of the comment, so far 0
         file.write(COMMENT_BYTES.to_bytes(2, "little"))
         digest = _hash_prefix(file, file.tell())
@@ -95,6 +97,10 @@ def load(path: str | Path) -> dict[str, Any]:
         raise ConfigError(
             f"{path} is not a checkpoint of keypoint-zoo: {problem}. Use another checkpoint."
         )
+    release = state.pop(RELEASE_KEY, None)
+    if "config" in state and release != RELEASE:
+        with suppress(RecursionError):  # loading such a config reports it
+            state["config"] = json.dumps(migrate_config(json.loads(state["config"]), release))
     return state
 
 

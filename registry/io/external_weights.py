@@ -7,8 +7,6 @@ from typing import Any
 
 import torch
 
-from registry.legacy_weights import ALLOWED_GLOBALS as ALLOWED_GLOBALS
-from registry.legacy_weights import LEGACY_MAGIC as LEGACY_MAGIC
 from registry.legacy_weights import is_legacy_file, read_legacy_file
 
 

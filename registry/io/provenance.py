@@ -22,7 +22,7 @@ from registry.errors import ConfigError
 from registry.io.atomic import write_json
 from registry.io.users_files import keep_users_files
 
-RELEASE = "0.10.0"  # the version in pyproject.toml
+RELEASE = "0.11.0"  # the version in pyproject.toml
 RECORD_FILE = "made_from.json"
 # Files that show which command a folder without a record belongs to, the most specific first. A
 # name after "not" must be absent: other programs write a manifest.json too, and a user may keep a

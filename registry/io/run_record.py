@@ -8,12 +8,12 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any
 
-from registry._compat import old_records
 from registry.errors import ConfigError
 from registry.findings import Finding, show
 from registry.framing import FRAMING_KEY, Framing
 from registry.io.atomic import atomic_write
 from registry.io.provenance import RELEASE
+from registry.migrations import runs
 from registry.typecheck import check_arguments
 
 RECORD_KEY = "record"  # of a checkpoint
@@ -27,7 +27,7 @@ class RunRecord:
     """The facts of a run that its settings and weights do not tell.
 
     Attributes:
-        release: the one that began it; None if that was before 0.9.0.
+        release: the one that began it; None if that is unknown.
         config: the name of its config; None if it was given as resolved values.
         inferred: what was worked out for that; see :mod:`registry.composition.inferences`.
         finders: the subject finders that have cropped its training frames.
@@ -46,13 +46,6 @@ class RunRecord:
     manual_counters: Sequence[str] = ()
     findings: Sequence[Mapping[str, Any]] = ()
 
-    @property
-    def is_current(self) -> bool:
-        """Whether a release that keeps records has chosen all values, so none needs a guess."""
-        # resolved values, and those of initial weights, may come from any release
-        is_own = all(r.get("code") not in ("init_value", "init_uncorrected") for r in self.inferred)
-        return self.release is not None and self.config is not None and is_own
-
     def to_json(self) -> str:
         """Return the text that checkpoints and ``record.json`` hold."""
         return json.dumps(asdict(self), indent=2)
@@ -68,13 +61,13 @@ class RunRecord:
 
 
 def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:
-    """Return the record of a checkpoint of any release, which lies in ``folder``.
+    """Return the record of a checkpoint, which lies in ``folder``.
 
     Raises:
         ConfigError: it is damaged.
     """
     if RECORD_KEY not in state:
-        return RunRecord(release=None, **old_records.read_run(state, folder))
+        return RunRecord(**runs.read_run(state, folder))
     try:
         stored = json.loads(state[RECORD_KEY])
         # a later release may record more
@@ -85,13 +78,10 @@ def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:
     return RunRecord(**values)
 
 
-def is_current_run(folder: Path) -> bool:
-    """Return `RunRecord.is_current` of the run in a folder, without loading its checkpoint."""
+def read_config_name(folder: Path) -> str | None:
+    """Return `RunRecord.config` of the run in a folder, without loading its checkpoint."""
     text = _read_own_file(folder / RECORD_FILE)
-    try:
-        return text is not None and read_run_record({RECORD_KEY: text}, folder).is_current
-    except ConfigError:
-        return False
+    return None if text is None else read_run_record({RECORD_KEY: text}, folder).config
 
 
 def _read_own_file(file: Path) -> str | None:
@@ -111,4 +101,4 @@ def read_framing(
     """Return how the frames of a run were made; with an empty ``state``, those of a config."""
     if RECORD_KEY in state and FRAMING_KEY in state:
         return dict(state[FRAMING_KEY])
-    return old_records.read_framing(cfg, state, folder)
+    return runs.read_framing(cfg, state, folder)

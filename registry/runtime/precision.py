@@ -190,7 +190,7 @@ def _find_networks(model: nn.Module, is_training: bool) -> dict[str, nn.Module]:
     networks = {}
     for name, module in model.named_modules():
         is_cached = getattr(module, "frozen", False) is True and getattr(module, "_is_cached", True)
-        if (is_cached or not is_training) and find_method(module, "in_precision", 1):
+        if (is_cached or not is_training) and find_method(module, "in_precision"):
             networks[name or "the model"] = module
     return networks
 
@@ -282,7 +282,7 @@ def _supports(device: torch.device, name: str) -> bool:
 
 def convert_network(network: nn.Module, precision: str) -> nn.Module | None:
     """Return the copy that a network in evaluation mode offers for a lower precision, or None."""
-    if precision == EXACT or network.training or not find_method(network, "in_precision", 1):
+    if precision == EXACT or network.training or not find_method(network, "in_precision"):
         return None
     return _ask_for_copy(network, precision)
 
@@ -290,7 +290,7 @@ def convert_network(network: nn.Module, precision: str) -> nn.Module | None:
 def _ask_for_copy(network: nn.Module, precision: str) -> nn.Module | None:
     if any(parameter.dtype != torch.float32 for parameter in network.parameters()):
         return None
-    converted = call_optional(network, "in_precision", "precision", precision)
+    converted = call_optional(network, "in_precision", precision)
     return converted if isinstance(converted, nn.Module) else None
 
 

@@ -11,6 +11,7 @@ by :func:`check_form`.
 
 from __future__ import annotations
 
+import inspect
 import logging
 import re
 from collections.abc import Callable, Iterator
@@ -19,8 +20,6 @@ from typing import Any, NamedTuple
 import torch
 from torch import nn
 
-from registry._compat.configs import translate_component
-from registry._compat.signatures import current_signature
 from registry.build import build, find_role, protocol_mismatch, registered_name, resolve
 from registry.docstrings import get_docstring
 from registry.protocols import PROTOCOLS
@@ -80,8 +79,7 @@ def check(name: str, /, **arguments: Any) -> Report:
         AssertionError: a test failed; the text says which.
         ConfigError: the name is unknown, or it cannot be built from ``arguments``.
     """
-    arguments = translate_component({**arguments, "type": registered_name(name, "check")})
-    name = arguments.pop("type")
+    name = registered_name(name, "check")
     role = find_role(name, "check").name
     cls = resolve(name, "check")
     check_form(name, cls)
@@ -131,7 +129,7 @@ def find_style_problems(name: str, cls: Any) -> Iterator[str]:
     if _is_built_in(name) and cls.__module__ != (module := f"components.{role}.{base_name}"):
         yield f"it is in {cls.__module__}, not in {module}"
     has_constructor = cls.__init__ not in (nn.Module.__init__, object.__init__)
-    for parameter in current_signature(cls).parameters.values() if has_constructor else ():
+    for parameter in inspect.signature(cls).parameters.values() if has_constructor else ():
         if parameter.kind is not parameter.KEYWORD_ONLY:
             yield f"argument '{parameter}' must be named and keyword-only; put a * before it"
         # Numbers or names by name, such as Mapping[str, float], are no config.

@@ -10,7 +10,6 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from registry._compat.built_in_bases import find_later_fills
 from registry.build import protocol_mismatch
 from registry.contract import Batch
 from registry.image_size import as_pair
@@ -150,7 +149,7 @@ def check_transform(transform: Any, name: str) -> None:
         require(in_range and same_shape, f"{name}: '{field}' must keep its shape and range [0, 1]")
     cleared: dict[str, Any] = {field: None for field in transform.fills if hasattr(batch, field)}
     refilled = transform(replace(batch, **cleared), seeds)
-    required = sorted(set(transform.fills) - find_later_fills(transform))
+    required = sorted(transform.fills)
     missing = [f for f in required if getattr(refilled, f, refilled.extra.get(f)) is None]
     require(not missing, f"{name}: 'fills' names {', '.join(missing)}, but it does not fill that")
     _check_seeded(results, copies, name)

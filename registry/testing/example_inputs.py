@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -9,7 +10,6 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from registry._compat.signatures import current_signature
 from registry.contract import (
     Appearance,
     Batch,
@@ -68,7 +68,7 @@ class Example:
     """Generates random inputs whose sizes fit one component."""
 
     def __init__(self, node: Mapping[str, Any], part: Any) -> None:
-        parameters = current_signature(type(part)).parameters.values()
+        parameters = inspect.signature(type(part)).parameters.values()
         self.node = {p.name: p.default for p in parameters if p.default is not p.empty} | {**node}
         image_size = find_entry(self.node, "image_size")
         self.height: int = as_pair(image_size or 64)[0]

@@ -10,11 +10,6 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor, nn
 
-from registry._compat.built_in_bases import (
-    find_former_reads,
-    find_later_fills,
-    inherits_from_library,
-)
 from registry.build import build, protocol_mismatch
 from registry.composition.wiring import count_channels
 from registry.contract import (
@@ -83,8 +78,7 @@ def _is_instance_with_fills(cls: type) -> Callable[..., bool]:
 
     def matches(output: Any, example: Example, component: Any) -> bool:
         declared = component.fills if cls in (Encoding, Landmarks, Motion, Judgement) else ()
-        required = set(declared) - find_later_fills(component)
-        return isinstance(output, cls) and all(has_field(output, name) for name in required)
+        return isinstance(output, cls) and all(has_field(output, name) for name in declared)
 
     return matches
 
@@ -182,15 +176,13 @@ def check_network(node: Mapping[str, Any], role: str) -> None:
         types = {tensor.dtype for tensor in float_tensors(output)} - {torch.float64}
         require(not types, f"{name}: float64 in, {types} out")
     if role == "losses":
-        _check_any_reads(name, network.float(), *inputs)
+        _check_reads(name, network.float(), network.reads, *inputs)
     if role == "pipelines":
         check_pipeline(node, network.float(), inputs[0])
 
 
 def _check_ports(network: Any, output: Any, node: Mapping[str, Any], example: Example) -> None:
     """Check the channels, stride and range that a network states for what it gives."""
-    if inherits_from_library(type(network), "fills"):  # a subclass may have exchanged layers
-        return
     for name, port in get_ports(network, "fills").items():
         value = output if isinstance(output, Tensor) else need(output, name)
         channels = node.get(port.channels) if isinstance(port.channels, str) else port.channels
@@ -203,16 +195,6 @@ def _check_ports(network: Any, output: Any, node: Mapping[str, Any], example: Ex
             )
         if port.blank is not None and hasattr(network, "blank"):
             require(network.blank == port.blank, f"{stated} another blank than the attribute")
-
-
-def _check_any_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
-    """Check a loss's ``reads``; a subclass may still need what its base class once read."""
-    try:
-        _check_reads(name, loss, loss.reads, outputs, batch)
-    except AssertionError:
-        if not (former := find_former_reads(loss)):
-            raise
-        _check_reads(name, loss, former, outputs, batch)
 
 
 def _check_reads(

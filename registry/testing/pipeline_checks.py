@@ -8,7 +8,6 @@ from typing import Any
 
 import torch
 
-from registry._compat.built_in_bases import find_later_fills, may_predate_base_pipeline
 from registry.build import build, get_slots
 from registry.composition.pipeline_checks import has_default_infer
 from registry.contract import Batch, CriticScores, Outputs, has_field
@@ -46,9 +45,6 @@ def check_pipeline(node: Any, pipeline: Any, batch: Batch) -> None:
     filled = _filled_fields(outputs) | {
         f for f in declared if "extra." in f and has_field(outputs, f)
     }
-    later_fills = find_later_fills(pipeline)
-    later = {f"{owner}.{field}" for owner in ("landmarks", "motion") for field in later_fills}
-    filled, declared = filled - later, declared - later
     require(
         filled == declared or pipeline.fills is UNDECLARED,
         f"{name}: 'fills' must name what forward fills; "
@@ -72,13 +68,8 @@ def check_pipeline(node: Any, pipeline: Any, batch: Batch) -> None:
             single = pipeline.predict(map_floats(batch.driving, lambda images: images[:1]))
             close = torch.allclose(outputs.landmarks.xy[:1], single.landmarks.xy, atol=1e-4)
             require(close, f"{name}: a prediction depends on the other images of the batch")
-        try:
-            with check_step(name, "as a loaded model"), torch.no_grad():
-                _check_loaded(_without_training_parts(node, type(pipeline)).eval(), batch)
-        except AssertionError as error:
-            if not may_predate_base_pipeline(type(pipeline)):
-                raise
-            log.warning("%s", error)  # its tests have passed without this check
+        with check_step(name, "as a loaded model"), torch.no_grad():
+            _check_loaded(_without_training_parts(node, type(pipeline)).eval(), batch)
 
 
 def _without_training_parts(node: Any, cls: Any) -> Any:
@@ -107,6 +98,6 @@ def _check_loaded(pipeline: Any, batch: Batch) -> None:
         else:
             is_repeatable = tensors_equal(outputs, pipeline.infer(plain))
         require(is_repeatable, "infer is random in evaluation mode, so no package can be verified")
-    if (renderer := find_method(pipeline, "renderer", 1)) and not getattr(pipeline, "driver", None):
+    if (renderer := find_method(pipeline, "renderer")) and not getattr(pipeline, "driver", None):
         render = renderer(images[:1])(pipeline.predict(images).landmarks).render
         require(len(render) == len(images), "renderer must draw one source in any number of poses")

@@ -10,8 +10,6 @@ from typing import Any, NamedTuple
 
 from torch import Tensor, nn
 
-from registry._compat.configs import translate_config
-from registry._compat.stored_configs import with_trained_arguments
 from registry.composition.frozen_parts import describe_changed_part
 from registry.composition.misfit import get_node
 from registry.config import init_from
@@ -22,6 +20,7 @@ from registry.findings import Finding
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.partial_weights import load_fitting_layers
+from registry.migrations.training_state import with_trained_arguments
 from registry.training.stages import find_init_dirs
 
 CREDITS_KEY = "pretrained_backbones"  # of a config; `publish` lists its rows in the card
@@ -35,17 +34,13 @@ class InitialWeights(NamedTuple):
         state: the state dict of its pipeline.
         credits: whose terms apply to it. Each row has a ``part``, a ``name`` and any ``license``.
         training_only: the paths of the parts that only serve training, if it lacks them.
+        model, framing: the section ``model`` of its config, and how its frames were made, if known.
     """
 
     name: str
     state: Mapping[str, Tensor]
     credits: Sequence[Mapping[str, str]] = ()
     training_only: Sequence[str] = ()
-
-
-class DescribedWeights(InitialWeights):
-    """These with their model's config and framing, which are no fields: programs unpack four."""
-
     model: Mapping[str, Any] | None = None
     framing: Mapping[str, Any] | None = None
 
@@ -62,12 +57,13 @@ def read_weights(source: str, init_root: Path, find_weights: FindWeights | None)
     path = init_from.checkpoint_path(source, init_root)
     if path.is_file():
         state = checkpoint.load(path)
-        cfg = translate_config(json.loads(state.get("config", "{}")))
+        cfg = json.loads(state.get("config", "{}"))
         rows = as_list(cfg.get(CREDITS_KEY))
         rows = [row for row in rows if isinstance(row, dict) and isinstance(row.get("part"), str)]
-        weights = DescribedWeights(str(path), checkpoint.model_weights(state), rows)
-        weights.model, weights.framing = cfg.get("model"), state.get(FRAMING_KEY)
-        return weights
+        weights = checkpoint.model_weights(state)
+        return InitialWeights(
+            str(path), weights, rows, (), cfg.get("model"), state.get(FRAMING_KEY)
+        )
     problem = f"train.init: there is no checkpoint '{path}'."
     if source.endswith(init_from.CHECKPOINT_SUFFIX):
         raise ConfigError(f"{problem} Give its path from the current folder.")

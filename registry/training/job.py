@@ -189,11 +189,6 @@ class Job:
             job_state.restore_start(self, self.state)
             job_state.check(self, self.state, str(resume))
 
-    @property
-    def trainee(self) -> TrainModule:
-        """Alias of ``module``, for the hooks of plugins written against earlier releases."""
-        return self.module
-
     def _count_images(self) -> int:
         """Return how many different images the run passes to a frozen backbone."""
         scored = count_scored_images(self.cfg, self.datasets) if self.scored else 0

@@ -13,7 +13,6 @@ from mmengine.dist import get_dist_info, get_rank
 from torch import Tensor
 from torch import distributed as dist
 
-from registry._compat.own_code import has_counted_by_itself
 from registry.config.sections import Train
 from registry.errors import ConfigError
 from registry.framing import FRAMING_KEY
@@ -110,10 +109,8 @@ def restore(job: Job, state: Mapping[str, Any], runner: Any) -> None:
     rank_states = state["ranks"]
     rank_state = rank_states[runner.rank % len(rank_states)]
     job.module.load_state_dict(rank_state["buffers"], strict=False)
-    is_of_0_8 = FRAMING_KEY in state and RECORD_KEY not in state
     for path, counter in find_counters(job.module).items():
-        is_recorded = path in job.record.manual_counters
-        counter._is_manual = has_counted_by_itself(counter) if is_of_0_8 else is_recorded
+        counter._is_manual = path in job.record.manual_counters
     load_hook_state(runner, state)
     if runner.rank < len(rank_states):  # an added process keeps its freshly seeded generator
         checkpoint.set_rng_state(rank_state["random"])

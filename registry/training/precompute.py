@@ -9,7 +9,6 @@ from typing import Any
 import torch
 from torch import distributed as dist
 
-from registry._compat.configs import with_first_names
 from registry.data.deferred_images import identify_images
 from registry.data.loader import RunCache, collate, to_batch, training_items
 from registry.field_checks import adds_source_landmarks
@@ -25,13 +24,13 @@ def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
     # first, since a user should see misread data before waiting for its features
     if rank == 0:
         dataset = job.datasets("train")
-        line = call_optional(dataset, "write_preview", "folder", job.work_dir, (Exception,))
+        line = call_optional(dataset, "write_preview", job.work_dir)
         if isinstance(line, str) and line:
             job.progress.say(line)
     if job.state is not None:  # the loop restores everything later; the weights are needed now
         checkpoint.load_submodule(pipeline, job.state, "pipeline", str(job.resume))
     # the model config is part of the key: the weights do not determine the landmarks alone
-    source = json.dumps(with_first_names([job.data.train, job.cfg["model"]]), sort_keys=True)
+    source = json.dumps([job.data.train, job.cfg["model"]], sort_keys=True)
     cache = RunCache(
         job.work_dir,
         source,
@@ -44,7 +43,7 @@ def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
     )
     for turn in range(min(world_size, 2)):  # the first process writes the file, the others read it
         if turn == min(rank, 1):
-            call_optional(job.datasets("train"), "prepare", "cache", cache)
+            call_optional(job.datasets("train"), "prepare", cache)
             job.datasets.replace("train", pipeline.prepare(job.datasets("train"), cache))
         if world_size > 1:
             dist.barrier()

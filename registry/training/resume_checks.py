@@ -10,15 +10,11 @@ from typing import Any
 
 import torch
 
-from registry._compat.configs import translate_config
-from registry._compat.parameter_groups import fit_saved_groups
-from registry._compat.stored_configs import FORMERLY_IGNORED, as_stored
 from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
-from registry.fixed_networks import freeze_pretrained_networks
 from registry.io import checkpoint
-from registry.io.run_record import read_run_record
+from registry.migrations.training_state import migrate_optimizer
 from registry.training.optim.lr_schedule import lr_factor
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
@@ -44,23 +40,21 @@ RUNTIME_SETTINGS = (
 
 
 def config_difference(
-    old: Mapping[str, Any], new: Mapping[str, Any], *, whole_run: bool, is_current: bool = False
+    old: Mapping[str, Any], new: Mapping[str, Any], *, whole_run: bool
 ) -> str | None:
     """Return the first config key whose difference would change the trained weights, or None.
 
     Args:
         old, new: resolved configs.
         whole_run: compare finished runs; otherwise only what must not change during a run.
-        is_current: as in the record of the old run.
     """
     old_values = relevant_values(old, whole_run=whole_run)
-    new_values = relevant_values(as_stored(new, old, is_current)[0], whole_run=whole_run)
+    new_values = relevant_values(new, whole_run=whole_run)
     return next((key for key in old_values if old_values[key] != new_values[key]), None)
 
 
 def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any]:
     """Return what :func:`config_difference` compares, by key, as JSON would store it."""
-    cfg = translate_config(cfg)
     values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
     data, settings = dict(cfg.get("data") or {}), effective_train_section(cfg)
     wrapper = runner_settings(cfg).get("optim_wrapper", {})
@@ -108,11 +102,8 @@ def check_resumable(
             "Raise train.iterations."
         )
     try:
-        saved_cfg = translate_config(json.loads(state["config"]))
-        for key in () if "hooks" in state else FORMERLY_IGNORED:
-            saved_cfg.pop(key, None)
-        is_current = read_run_record(state, file.parent).is_current
-        changed = config_difference(saved_cfg, cfg, whole_run=False, is_current=is_current)
+        saved_cfg = json.loads(state["config"])
+        changed = config_difference(saved_cfg, cfg, whole_run=False)
         old_schedule = dict(saved_cfg.get("train") or {}).get("lr_factors", ())
         new_schedule = dict(cfg.get("train") or {}).get("lr_factors", ())
         old_factor = lr_factor(old_schedule, iteration)
@@ -122,7 +113,7 @@ def check_resumable(
     if changed:
         raise ConfigError(
             f"{file} was trained with a different {changed}. Resume with its own config "
-            f"({work_dir}/config.json), or start a new run in another --work-dir."
+            f"({file.with_name('config.json')}), or start a new run in another --work-dir."
         )
     old_rates = _get_rates(saved_cfg)
     changes = [
@@ -166,16 +157,20 @@ def _get_rates(cfg: Mapping[str, Any]) -> dict[str, Any]:
 def check_optimizer_state(
     state: dict[str, Any], pipeline: Any, settings: Train, file: str, cfg: Mapping[str, Any]
 ) -> None:
-    """Check the optimizer state of a checkpoint against a pipeline; upgrade it if it is older.
+    """Check the optimizer state of a checkpoint against a pipeline, after its migration.
 
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.
     """
-    _freeze_as_saved(pipeline, state, cfg.get("losses") or {})
     groups = build_optimizer(
         pipeline, settings, runner_settings(cfg).get("optim_wrapper")
     ).param_groups
-    if not fit_saved_groups(state, pipeline, groups):
+    migrate_optimizer(state, getattr(pipeline, "pipeline", pipeline), groups)
+    saved_sizes, sizes = (
+        [(group.get("name"), len(group["params"])) for group in each]
+        for each in (state["param_groups"], groups)
+    )
+    if saved_sizes != sizes:
         raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")
     parameters = dict(enumerate(p for group in groups for p in group["params"]))
     if get_optimizer_config(cfg):  # only the optimizer itself knows the form of its state
@@ -187,18 +182,3 @@ def check_optimizer_state(
         names = ("momentum",) if settings.muon and parameter.ndim == 4 else checkpoint.ADAM_MOMENTS
         expected = {**dict.fromkeys(names, parameter), "step": torch.tensor(0.0)}
         checkpoint.check_state_dict(moments, expected, f"{file}, optimizer, parameter {index}")
-
-
-def _freeze_as_saved(module: Any, state: Mapping[str, Any], nodes: Mapping[str, Any]) -> None:
-    """Train those networks of the losses that the saved optimizer trained; releases differ."""
-    if not hasattr(module, "pretrained"):  # a pipeline alone
-        return
-    frozen = {p for parameters in module.pretrained.values() for p in parameters}
-    groups = (group for group in state["param_groups"] if group.get("name") == "losses")
-    num_saved = sum(len(group["params"]) for group in groups)
-    num_trained = sum(parameter.requires_grad for parameter in module.losses.parameters())
-    if num_saved == num_trained + len(frozen):
-        for parameter in frozen:
-            parameter.requires_grad_(True)
-    elif num_saved < num_trained:
-        freeze_pretrained_networks(module.losses, nodes, also_seeded=True)

@@ -10,12 +10,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from registry._compat.stored_configs import as_stored, config_to_resume
 from registry.config import init_from
+from registry.config.files import read_config
 from registry.config.sections import is_recipe
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
-from registry.io.run_record import is_current_run, read_run_record
 from registry.runtime.distributed import log_rank_zero
 from registry.training.engine.custom_hooks import hook_nodes
 from registry.training.resume_checks import config_difference, relevant_values
@@ -32,7 +31,7 @@ class Stage:
 
     Attributes:
         cfg, work_dir, init_root, resume, command, trial_step: as for ``registry.train``.
-        name: that of its config, if this release has read it from its file.
+        name: that of its config, if that was read from its file.
         draws: it ends by drawing its results.
         prefix: of its keys in ``--cfg-options``, such as ``origins.NAME.``.
         find_dir: returns the folder of an init config, which another run may have taken since.
@@ -81,14 +80,6 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
     if not (stage.work_dir / "last.pth").is_file():  # any run may go on, if its config fits
         provenance.check_owner(stage.work_dir, stage.command, "--work-dir")
     if file is not None and not is_recipe(stage.cfg):  # a checkpoint replaces the initial weights
-        state = checkpoint.load(file)
-        record = read_run_record(state, file.parent)
-        # a user's file may be a copy of an old version of the shipped config that is now named
-        may_be_copy = _is_shipped(stage.name) and not _is_shipped(record.config)
-        is_current = record.is_current and not may_be_copy
-        stage.cfg, notes = config_to_resume(stage.cfg, state, is_current)
-        for note in notes:
-            stage.say(note)
         stage.is_new = False
         return [stage]
     earlier = []
@@ -116,11 +107,9 @@ def untrained_init_configs(
     """Yield name, folder and config of each init config of a run that is not yet trained."""
     for name, init_cfg in _get_init_configs(cfg).items():
         folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned or {})
-        stored = _read_config(folder) or init_cfg
-        init_cfg = dict(as_stored(init_cfg, stored, is_current_run(folder))[0])
         last = folder / "last.pth"
         if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
-            yield name, folder, init_cfg
+            yield name, folder, dict(init_cfg)
 
 
 def find_init_dirs(cfg: Config, init_root: Path) -> dict[str, Path]:
@@ -137,8 +126,7 @@ def _find_init_dir(name: str, cfg: Config, root: Path, planned: Mapping[Path, Co
     plain = root / name
     own = root / f"{name}-{_digest_settings(cfg)}"
     others = filter(None, (planned.get(plain), _read_config(plain)))
-    is_current = is_current_run(plain)
-    is_taken = not all(_trains_alike(other, cfg, is_current) for other in others)
+    is_taken = not all(_trains_alike(other, cfg) for other in others)
     return own if is_taken or _read_config(own) else plain
 
 
@@ -149,21 +137,16 @@ def _get_init_configs(cfg: Config) -> dict[str, Config]:
 
 def _read_config(folder: Path) -> Config | None:
     file = folder / "config.json"
-    return json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
+    return read_config(file, {}) if file.is_file() else None
 
 
-def _is_shipped(name: str | None) -> bool:
-    """Return whether a run's config is a shipped one; the name of a user's file has a suffix."""
-    return name is not None and not Path(name).suffix
-
-
-def _trains_alike(stored: Config, cfg: Config, is_current: bool) -> bool:
+def _trains_alike(stored: Config, cfg: Config) -> bool:
     """Return whether two configs give the same weights, as far as their init configs are known."""
-    if config_difference(stored, cfg, whole_run=True, is_current=is_current):
+    if config_difference(stored, cfg, whole_run=True):
         return False
     theirs, ours = _get_init_configs(stored), _get_init_configs(cfg)
     names = theirs.keys() & ours.keys()
-    return all(_trains_alike(theirs[name], ours[name], is_current) for name in names)
+    return all(_trains_alike(theirs[name], ours[name]) for name in names)
 
 
 def _digest_settings(cfg: Config) -> str:

@@ -18,6 +18,8 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.io.folders import claim_folder
+from registry.io.provenance import RELEASE
+from registry.migrations.configs import RELEASE_KEY
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
 from registry.type_aliases import PathLike
@@ -115,7 +117,7 @@ def remove_results(work_dir: Path, iteration: int | None = None) -> None:
 
 def save_config(cfg: Mapping[str, Any], work_dir: Path) -> None:
     """Write ``config.json``, which is enough to rebuild the model."""
-    write_json(work_dir / "config.json", cfg)
+    write_json(work_dir / "config.json", {**cfg, RELEASE_KEY: RELEASE})
 
 
 def load_pipeline(cfg: Mapping[str, Any], file: str | Path) -> Any:

@@ -42,7 +42,7 @@ from zoo.distillation.standalone import (
     build_standalone_config,
     prepare_data,
 )
-from zoo.distillation.students import keep_spelling, train_student
+from zoo.distillation.students import train_student
 from zoo.inference.predictor import Predictor
 from zoo.inference.sources import crop_and_open
 from zoo.models.load import load
@@ -144,7 +144,7 @@ def distill(
 
 def _train(cfg: dict[str, Any], out: Path, device: str | None) -> Job:
     options = {"device": device, "init_root": out, "command": "distill"}
-    return train_student(keep_spelling(cfg, out), out, train_and_evaluate, **options)
+    return train_student(cfg, out, train_and_evaluate, **options)
 
 
 def _check_kind(out: Path, standalone: bool) -> None:

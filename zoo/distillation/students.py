@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from components.data.store.reader import STORE_FILE, is_prepared
-from registry._compat.configs import translate_tree
 from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
@@ -19,7 +18,6 @@ from registry.io import checkpoint, provenance
 from registry.training.job import Job
 from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
-from zoo.models.metadata import inference_config
 from zoo.moved_projects import PATH_KEYS, SPLITS
 
 Runner = Callable[..., Job]
@@ -28,7 +26,7 @@ Runner = Callable[..., Job]
 def train_student(
     cfg: dict[str, Any], folder: Path, run: Runner | None = None, **options: Any
 ) -> Job:
-    """Train a resolved config, or resume that, also after its project has moved or an upgrade.
+    """Train a resolved config, or resume that, also after its project has moved.
 
     ``run`` is the runner's ``train`` unless another function is given, and gets the ``options``.
 
@@ -38,14 +36,6 @@ def train_student(
     if (folder / "last.pth").is_file():
         _update_data_paths(cfg, folder)
     return (run or train)(cfg, folder, resume="auto", **options)
-
-
-def keep_spelling(cfg: dict[str, Any], folder: Path) -> dict[str, Any]:
-    """Return a config with its run's model, if that only lacks the defaults of a later release."""
-    if not (file := folder / "last.pth").is_file():
-        return cfg
-    model = translate_tree(json.loads(checkpoint.load(file)["config"])["model"])
-    return {**cfg, "model": model} if _spelled_out(model) == _spelled_out(cfg["model"]) else cfg
 
 
 def _update_data_paths(cfg: dict[str, Any], out: Path) -> None:
@@ -72,8 +62,3 @@ def _is_gone_or_same(old: str, new: str) -> bool:
     if is_prepared(old) and is_prepared(new):
         return filecmp.cmp(Path(old, STORE_FILE), Path(new, STORE_FILE), shallow=False)
     return not Path(old).exists()
-
-
-def _spelled_out(model: dict[str, Any]) -> Any:
-    """Return a model and its teacher, if it has one, with the defaults of all arguments."""
-    return json.loads(json.dumps(inference_config([model, model.get("teacher")])))

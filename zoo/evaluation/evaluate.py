@@ -12,8 +12,6 @@ from typing import Any
 import torch
 
 from components.data.store.reader import is_prepared
-from registry._compat.corrected_recipes import config_of_model
-from registry._compat.stored_configs import config_of_trained
 from registry.config.data_override import locate_data
 from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.loaded import ConfigRef
@@ -25,6 +23,7 @@ from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import build_metrics, evaluate
 from registry.io import checkpoint
 from registry.io.start_weights import read_start
+from registry.migrations.former_configs import config_of_model, find_former_config
 from registry.runtime import shell
 from registry.runtime.distributed import leave_together
 from registry.runtime.progress import write_line
@@ -115,8 +114,6 @@ def score(
     frames = None if data is None or locate_data(data) else os.path.expanduser(data)
     cfg = load_config(source, overrides, data=None if frames else data)
     architecture = get_architecture(run_cfg or _model_section(model))
-    if _find_difference(architecture, get_architecture(cfg)):
-        cfg = config_of_trained(cfg, run_cfg or cfg | _model_section(model))
     _check_same_architecture(
         architecture,
         get_architecture(cfg),
@@ -287,7 +284,8 @@ def _find_training_config(
         if row.config is not None
     }
     configs |= {entry.config.name: entry.config} if entry.config else {}
-    config_file = configs.get(str(training.get("config")), entry.config)  # its overrides fit that
+    named = str(training.get("config"))  # its overrides fit that one
+    config_file = configs.get(named) or find_former_config(named) or entry.config
     if config_file is None:
         raise ConfigError(
             f"{ref} does not name a shipped config. Give the config that it was trained with: "

@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from components._compat.annotations import Annotations
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, from_dense
 from components.data.formats.spreadsheet import is_image_name
@@ -27,7 +26,7 @@ from registry.evaluation.instance_metrics import Frame, animal_lengths, box_area
 from registry.type_aliases import Array
 from zoo.results.tracks import Tracks, to_labels
 
-Poses = str | os.PathLike[str] | Labels | Annotations | Tracks | Array
+Poses = str | os.PathLike[str] | Labels | Tracks | Array
 
 
 class PairedFrames(NamedTuple):
@@ -204,8 +203,8 @@ def _load(poses: Poses, role: str) -> tuple[str, Labels]:
         return role, from_dense(names, frames, xy, poses[..., 2] if poses.shape[-1] == 3 else None)
     if isinstance(poses, Tracks):
         return role, to_labels(poses).only_predicted()
-    if isinstance(poses, Labels | Annotations):
-        return role, poses if isinstance(poses, Labels) else poses.to_labels()
+    if isinstance(poses, Labels):
+        return role, poses
     return str(poses), read_labels(poses, is_result=role == "predictions").only_predicted()
 
 

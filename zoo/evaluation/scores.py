@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import yaml
 from mmengine.config import Config
 
 from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.evaluation.results_table import align_columns, format_notes, format_results
-from registry.plain_types import stored_as_plain
 from registry.type_aliases import PathLike
 from zoo.errors import UsageError
 
@@ -27,7 +27,6 @@ ANIMATION_SUFFIXES = (".mp4", ".gif")
 VALUE_FORMATS = {"": "{:.4f}", "px": "{:.2f} px"}  # by unit
 
 
-@stored_as_plain
 class Scores(list[dict[str, Any]]):
     """The rows of a ``metrics.json``, which show themselves as a table.
 
@@ -52,6 +51,11 @@ class Scores(list[dict[str, Any]]):
 
     def __repr__(self) -> str:
         return self.format()
+
+
+# YAML knows a type by its exact class, and not by its base.
+for _dumper in (yaml.SafeDumper, yaml.Dumper):
+    _dumper.add_representer(Scores, _dumper.represent_list)
 
 
 @public_function

@@ -23,7 +23,6 @@ from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
 from registry.runtime.progress import log_to, write_line
 from registry.typecheck import to_plain
-from zoo._compat import released_fit
 from zoo.fewshot import settings
 from zoo.fewshot.detection.decision import learn_detector, other_labels_error
 from zoo.fewshot.detection.detector_training import build_detector
@@ -128,13 +127,6 @@ def fit(
     start, out = time.monotonic(), Path(out)
     given = to_plain(options) if isinstance(options, Mapping) else parse_options(options)
     with use_device(device):
-        if released_fit.has_begun(out):
-            is_newer = any(each is not None for each in (init, config, minutes, plan))
-            # That recipe trains `out` itself, perhaps in another process, which then claims it.
-            with claim_folder(out / TRIALS_DIR):
-                return released_fit.resume(
-                    data, out, labels, model, given, has_newer_arguments=is_newer
-                )
         check_request(given, minutes, plan)
         recipe = None if config is None else load_recipe(config, given)
         with claim_folder(out, owner="fit"):

@@ -19,6 +19,7 @@ from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
 from registry.io.atomic import write_json
 from registry.io.downloads import MissingWeightsError
+from registry.migrations.folders import migrate_fit_settings
 from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.precision import (
@@ -34,6 +35,7 @@ from registry.training.resume_checks import config_difference
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.labels.label_table import LABELS_FILE, digest_labels
+from zoo.fewshot.planning.schedule import PLAN_FILE
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, STUDENT_TYPE, Recipe, load_recipe
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
@@ -42,7 +44,6 @@ from zoo.training.assembly import ASSEMBLED_KEY
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 BOTTLENECKS_KEY = "compares_bottlenecks"
 STUDENT_KEY = "is_student"
-RELEASE_KEY = "release"  # the one that began the folder; None if that was before 0.9.0
 # Files in the folder of the trials which show that a part's training is beyond change.
 FINISHED = {
     PIXELS: (f"*/{PSEUDO_LABELS_FILE}",),
@@ -65,7 +66,12 @@ PROPAGATION_VARIABLES = (
 
 
 def check_folder(out: Path) -> None:
-    """Raise ConfigError if ``fit`` would overwrite a model that was trained further."""
+    """Raise ConfigError if ``fit`` cannot go on in a folder, or would undo a further training."""
+    if has_begun(out) and not (out / PLAN_FILE).is_file():
+        raise ConfigError(
+            f"'{out}' has no {PLAN_FILE}, so its training cannot go on. Its labels and any "
+            "finished model stay as they are, and can be used. To train again, give another --out."
+        )
     for file in (out / name / "last.pth" for name in ("", "small", "large")):
         with contextlib.suppress(ConfigError):  # one that is missing or damaged is written again
             state = checkpoint.load(file)
@@ -106,7 +112,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     settings[PRECISION_KEY] = requested_precision()
     settings[BOTTLENECKS_KEY] = compares_bottlenecks(out)
     stored = _read(out) or None
-    settings[RELEASE_KEY] = _read(out).get(RELEASE_KEY) if has_begun(out) else provenance.RELEASE
+    settings["release"] = provenance.RELEASE
     finished = _finished_parts(out)
     if stored is not None and has_begun(out):
         if stored["init"] != has_init:
@@ -120,7 +126,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
         if (out / "last.pth").is_file():
             advice += f"; to continue from its model, add --init {shell.quote(str(out))}"
         provenance.check_unchanged(out, inputs, f"{advice}.")
-        if stored.get("labels") is None:  # an earlier release began it, and has its own checks
+        if stored.get("labels") is None:  # the table in the folder is compared instead
             settings["labels"] = None
         elif stored["labels"] != settings["labels"]:
             raise other_labels_error(out)
@@ -173,8 +179,8 @@ def settle_precision(out: Path, recipe: Recipe, store: FrameStore) -> str:
 
 
 def compares_bottlenecks(out: Path) -> bool:
-    """Return whether validation may choose the bottleneck; a folder of 0.6.0 keeps its model."""
-    return bool(_read(out).get(BOTTLENECKS_KEY, not has_begun(out)))
+    """Return whether validation may choose the bottleneck, as when the folder began."""
+    return bool(_read(out).get(BOTTLENECKS_KEY)) or not has_begun(out)
 
 
 def trains_student(out: Path) -> bool:
@@ -196,7 +202,7 @@ def try_to_build(node: Mapping[str, Any]) -> tuple[Any, MissingWeightsError | No
 
 def _read(out: Path) -> dict[str, Any]:
     file = out / SETTINGS_FILE
-    return json.loads(file.read_text(encoding="utf-8")) if file.is_file() else {}
+    return migrate_fit_settings(json.loads(file.read_bytes())) if file.is_file() else {}
 
 
 def has_begun(out: Path) -> bool:
@@ -235,10 +241,9 @@ def _find_difference(
         return f"model.{FEATURES}.backbone"
     if DETECTOR in finished and stored["detector"] != settings["detector"]:
         return f"model.{DETECTOR}"
-    is_current = stored[RELEASE_KEY] is not None
     for part in sorted(finished & stored["configs"].keys() & settings["configs"].keys()):
         old, new = stored["configs"][part], settings["configs"][part]
-        if key := config_difference(old, new, whole_run=True, is_current=is_current):
+        if key := config_difference(old, new, whole_run=True):
             return key if part == PIXELS else f"{key} in the config of model.{part}"
     if PIXELS in finished:
         old = stored["variables"]

@@ -78,7 +78,7 @@ def keep_corrections(
     files = [file for file in dict.fromkeys((*digests, *requested)) if (root / file).is_file()]
     edited = {file: sha for file in files if (sha := sha256(root / file)) not in known}
     is_other = bool(files) and earlier.is_of_another_recording(tracks)
-    if edited:  # or written by an earlier release, or by a call that was interrupted
+    if edited:  # or written without a record, as by a call that was interrupted
         new = _digest_results(name, tracks, formats, size_columns)
         edited = {file: sha for file, sha in edited.items() if sha not in new}
     files += [name + RECORD_SUFFIX] if record else []

@@ -20,7 +20,6 @@ from registry.subjects import Mask
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.presence import OnlinePresence
 from zoo.inference.chain.zoom import choose_zoom, score_frames
-from zoo.inference.people import ANIMAL
 from zoo.inference.predict import make_predictor
 from zoo.inference.student import is_student, make_observer, to_points
 from zoo.models.model import Model
@@ -83,7 +82,6 @@ class LivePredictor:
     """
 
     presence: float | None = None
-    _noun = ANIMAL  # for pickles of earlier releases
     _observer: Observer | None = None  # of a student, which needs none of the other stages
     _model: Any = None
     _follower: Any = None

@@ -11,10 +11,10 @@ import cv2
 import numpy as np
 import torch
 
-from components._compat.rendering import ReleasedRendering
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
 from components.data.motion.windows import MIN_SIDE, window_around
+from components.rendering.animation import Rendering
 from components.rendering.methods import find_layer_names, finds_subject
 from registry.contract import need
 from registry.errors import ConfigError
@@ -157,7 +157,7 @@ def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
 def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: int) -> Masks:
     """Let the model draw each frame in its own pose, and keep the mask."""
     assert tracks.sizes is not None
-    rendering = ReleasedRendering(model)
+    rendering = Rendering(model)
     spool = MaskSpool()
     keys = np.full(tracks.xy.shape[:2], ABSENT)
     views = _iter_views(model, recording, tracks)

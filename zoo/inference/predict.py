@@ -18,7 +18,6 @@ from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.findings import Finding
 from registry.io.folders import LeftOut, claim_file
-from registry.pickles import opens_old_pickles
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.modules import unwrap_model
@@ -51,7 +50,6 @@ from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.tracks import Tracks
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class PredictionResult:
     """What :func:`predict_to_files` wrote for one recording; its fields are the keys of --json."""

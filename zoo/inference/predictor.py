@@ -24,7 +24,6 @@ from registry.build import build
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
-from registry.pickles import opens_old_pickles
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.modules import eval_mode
@@ -63,7 +62,6 @@ from zoo.results.tracks import Tracks
 DEFAULT_TRACKER = "trackers/appearance"
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class Prediction:
     """The tracks of one recording, and what was noticed while finding them."""

@@ -8,8 +8,6 @@ from functools import cached_property
 from pathlib import Path
 
 from registry.io.provenance import digest_files
-from registry.thresholds import THRESHOLDS_KEY, PredictThresholds
-from zoo._compat.resume_keys import KEYED_THRESHOLDS, former_thresholds_text
 from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.loop import Chain
@@ -19,7 +17,7 @@ from zoo.recordings.recording import Recording
 
 
 class ResumeKeys:
-    """Keys the resume files of one model. Stored files hold these keys, so they must not change.
+    """Keys the resume files of one model.
 
     Args:
         model: its weights are digested when the first file is made.
@@ -32,23 +30,13 @@ class ResumeKeys:
 
     def make_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
         """Return the file for the estimates of a chain in one clip."""
-        file, thresholds = recording.data_file.absolute(), self._model.predict_thresholds
-        digest, status, changed = self._digest_input(recording), file.stat(), thresholds.changed()
-
-        def make_key(source: str, settings: str) -> str:
-            text = self._describe(chain, recording, clip, f" {settings}" if changed else "")
-            return f"{self._weights_digest} {source}{text}"
-
-        key = make_key(digest, json.dumps(changed, default=float))
-        sources = digest, f"{file} {status.st_size} {status.st_mtime_ns}"
-        is_known = _suits_former_keys(self._model, thresholds)
-        former_text = former_thresholds_text(thresholds)
-        former_keys = tuple(make_key(source, former_text) for source in sources if is_known)
+        changed = self._model.predict_thresholds.changed()
+        thresholds = f" {json.dumps(changed, default=float)}" if changed else ""
+        settings = self._describe(chain, recording, clip, thresholds)
+        key = f"{self._weights_digest} {self._digest_input(recording)}{settings}"
         shape, is_top_down = chain.pose.shape, chain.detection.is_top_down
         appearance_length = chain.describes * VALUES_PER_KEYPOINT * shape[0]
-        return ResumeFile(
-            path, key, shape, is_top_down, former_keys, appearance_length, chain.pose.precision
-        )
+        return ResumeFile(path, key, shape, is_top_down, appearance_length, chain.pose.precision)
 
     def make_student_key(self, recording: Recording, clip: int) -> str:
         """Return the key of a student's sightings in one clip."""
@@ -70,7 +58,7 @@ class ResumeKeys:
             text += f" {chain.zoom} {top_down.num_individuals} {top_down.given_count is not None}"
         reader = None if recording.is_prepared else recording.reader
         if reader and reader.is_mirrored_or_oblique:
-            text += " as displayed"  # the keys without this are of frames in another orientation
+            text += " as displayed"
         text += thresholds
         if chain.flow_interval > 1:
             text += f" flow {chain.flow_interval}"
@@ -86,21 +74,3 @@ class ResumeKeys:
         for name, value in sorted(self._model.state_dict().items()):
             digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
         return digest.hexdigest()
-
-
-def _suits_former_keys(model: Model, thresholds: PredictThresholds) -> bool:
-    """Return whether a key of 0.5.0, which lacks some thresholds, can stand for these.
-
-    It can if those are the defaults, or the ones that its run or package is stored with.
-    """
-    if all(name in KEYED_THRESHOLDS for name in thresholds.changed()):
-        return True
-    if model.overrides:
-        return False
-    if model.run_config is not None:
-        arguments = model.run_config["model"]
-    elif model.package is not None:
-        arguments = model.package.config["architecture"]["args"]
-    else:
-        return False
-    return thresholds == PredictThresholds.from_mapping(arguments.get(THRESHOLDS_KEY))

@@ -10,13 +10,6 @@ from importlib.util import find_spec
 from typing import Any
 
 from registry import plugins
-from registry._compat.configs import (
-    component_name,
-    former_names,
-    translate_architecture,
-    translate_key,
-    translate_tree,
-)
 from registry.build import build_model, find_role, get_slot, is_setting, protocol_mismatch, resolve
 from registry.errors import ConfigError
 from registry.protocols import HeatmapPrior
@@ -39,12 +32,12 @@ MODEL_ROLES = (  # the only roles whose components a package may name
 
 def architectures() -> list[str]:
     """Return the pipelines that packages may use, including those of plugins."""
-    return sorted({*PIPELINES.names(), *former_names("pipelines")})
+    return PIPELINES.names()
 
 
 def get_architecture(cfg: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ``architecture`` that a package of this config's model has."""
-    args = metadata.inference_config(translate_tree(json.loads(json.dumps(cfg["model"]))))
+    args = metadata.inference_config(json.loads(json.dumps(cfg["model"])))
     type_ = args.pop("type")
     return {"type": type_, "version": resolve(type_, "model").version, "args": args}
 
@@ -62,7 +55,6 @@ def build_architecture(
     Raises:
         ZooError: a component is unknown, or the model cannot be built with these arguments.
     """
-    architecture = translate_architecture(architecture)
     args = architecture["args"]
     if "type" in args:
         raise IntegrityError(f"'{name}': the arguments of its architecture must not have a 'type'.")
@@ -157,15 +149,13 @@ def apply_overrides(
     Raises:
         UnknownEntryError: the argument does not exist.
     """
-    architecture = translate_architecture(architecture)
     args = json.loads(json.dumps(architecture["args"]))
     for dotted, value in (overrides or {}).items():
-        key_path = translate_key({**args, "type": architecture["type"]}, dotted)
-        *parents, last = key_path.split(".")
+        *parents, last = dotted.split(".")
         node = args
         for key in parents:
             node = node.get(key) if isinstance(node, dict) else None
         if not isinstance(node, dict) or last not in node:
             raise UnknownEntryError(f"overrides: the architecture has no argument '{dotted}'.")
-        node[last] = component_name(value) if last == "type" else translate_tree(value)
+        node[last] = value
     return {**architecture, "args": args}

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
-import shutil
 from pathlib import Path
 
 from zoo.catalog import index
@@ -56,10 +54,6 @@ def doctor(
         from registry.io.atomic import find_stale_files
 
         findings += [f"left over: {path}" for path in find_stale_files(below, remove=fix)]
-        for path in _find_empty_mmengine_logs(Path(below)):
-            findings.append(f"left over: {path}")
-            if fix:
-                shutil.rmtree(path, ignore_errors=True)
     from zoo.hub.cache import cached_problems
 
     for file, problem in cached_problems(cache_dir):
@@ -86,20 +80,3 @@ def _check_installed() -> list[str]:
         except ZooError as error:
             problems.append(f"{name}: {error}")
     return problems
-
-
-def _find_empty_mmengine_logs(root: Path) -> list[Path]:
-    """Return the timestamped log folders that killed runs of earlier releases left behind.
-
-    Other users of mmengine have folders with such names too, but their log file is not empty.
-    """
-    folders = []
-    for parent, names, _ in os.walk(root):
-        for name in filter(re.compile(r"\d{8}_\d{6}").fullmatch, sorted(names)):
-            path = Path(parent, name)
-            files = {file for file in path.rglob("*") if file.is_file()}
-            log_file = path / f"{name}.log"
-            only_logs = files <= {log_file, path / "vis_data" / "config.py"}
-            if only_logs and log_file in files and not log_file.stat().st_size:
-                folders.append(path)
-    return folders

@@ -8,7 +8,6 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from registry._compat.configs import AliasedDict
 from registry.contract import as_encoding, need
 from registry.errors import did_you_mean
 from registry.runtime.modules import eval_mode, unwrap_model
@@ -72,4 +71,4 @@ def features(
         for handle in hooks:
             handle.remove()
     maps["pose"] = need(as_encoding(encoding), "maps")
-    return AliasedDict(maps, {key.removeprefix("encoder."): key for key in maps})
+    return maps

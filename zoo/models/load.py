@@ -12,17 +12,15 @@ from typing import Any, overload
 import torch
 from torch import Tensor, nn
 
-from registry._compat.configs import translate_key, translate_tree
-from registry._compat.old_records import read_package_framing
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
-from registry.findings import Finding
 from registry.image_size import as_pair
 from registry.io import checkpoint
 from registry.io.run_record import read_framing
+from registry.migrations.configs import migrate_architecture
+from registry.migrations.runs import read_package_framing
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
-from registry.runtime.progress import write_line
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
@@ -130,8 +128,7 @@ def load(
         model = load_package(
             located.package, entry=located.entry, overrides=overrides, strict=strict, access=options
         )
-        _apply_entry(model)
-    if overrides and model._records_overrides:
+    if overrides:
         model.overrides = dict(overrides)
     model = model.to(device=device, dtype=dtype or torch.float32).train(train)
     if model.preprocess is not None:
@@ -225,19 +222,6 @@ def load_package(
     return model
 
 
-def _apply_entry(model: Model) -> None:
-    """Act on what the index has learned of a model since its package was published."""
-    entry, preprocess = model.entry, model.preprocess
-    if entry.finder and preprocess is not None and preprocess.finder is None:
-        model.preprocess = replace(preprocess, finder={"type": entry.finder})
-    if entry.fault:  # a Python warning would stop a released program under -W error
-        advice = f" Use {entry.superseded_by} instead." if entry.superseded_by else ""
-        message = "{name} {fault}{advice}"
-        write_line(
-            Finding("faulty_model", message, name=entry.name, fault=entry.fault, advice=advice)
-        )
-
-
 def best_device() -> str:
     """Return the device on which the commands run a model; see :mod:`registry.runtime.device`."""
     return str(select_device())
@@ -270,12 +254,12 @@ def _with_overrides(cfg: Mapping[str, Any], overrides: Mapping[str, Any]) -> dic
     """Return a config with valid overrides in its model; it still names its pretrained weights."""
     model = copy.deepcopy(cfg["model"])
     for dotted, value in overrides.items():
-        *parents, last = translate_key(model, dotted).split(".")
+        *parents, last = dotted.split(".")
         node = model
         for key in parents:
             node[key] = node.get(key) or {}  # the config may leave it to a default
             node = node[key]
-        node[last] = translate_tree(value)
+        node[last] = value
     return {**cfg, "model": model}
 
 
@@ -300,8 +284,8 @@ def _build_from_package(
     package: Package, entry: Entry, overrides: Mapping[str, Any] | None, num_elements: int
 ) -> Model:
     """Return the untrained model of a package whose weights have ``num_elements`` values."""
-    architecture = package.config["architecture"]
-    if any(key.startswith(THRESHOLDS_KEY) for key in overrides or ()):  # an older one has none
+    architecture = migrate_architecture(package.config["architecture"])
+    if any(key.startswith(THRESHOLDS_KEY) for key in overrides or ()):  # a package may lack some
         stored = spell_out_thresholds(architecture["args"].get(THRESHOLDS_KEY))
         architecture = {**architecture, "args": {**architecture["args"], THRESHOLDS_KEY: stored}}
     architecture = apply_overrides(architecture, overrides)

@@ -15,8 +15,6 @@ from PIL.Image import Image
 from torch import Tensor, nn
 
 from components.base_pipeline import predict_with_grad
-from registry._compat.built_in_bases import is_built_in
-from registry._compat.signatures import accepts_old_names
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import (
@@ -27,9 +25,8 @@ from registry.data.out_of_distribution import (
 )
 from registry.findings import Finding, warn
 from registry.image_size import as_pair
-from registry.pickles import fills_old_pickles
 from registry.protocols import TopDownModel, with_defaults
-from zoo._compat.top_down import undeclared_members
+from registry.typecheck import is_shipped
 from zoo.catalog.entry import Entry
 from zoo.models.inference_methods import (
     autocast_to_weights,
@@ -47,15 +44,6 @@ MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
 IMAGE_TYPES = (Tensor, PreprocessedImages, np.ndarray, Image, str, Path, list)
 
 
-class _PipelineOverrides:
-    """The default of ``Model.overrides``; a plain None would hide a member of the pipeline."""
-
-    def __get__(self, model: Any, owner: Any = None) -> Any:
-        return None if model is None else cast(Any, super(Model, model)).overrides
-
-
-@accepts_old_names
-@fills_old_pickles(overrides=None)
 class Model(nn.Module):
     """A pipeline that is ready for use, as ``zoo.load`` and ``zoo.build`` return it.
 
@@ -71,8 +59,7 @@ class Model(nn.Module):
         package: the package that it was loaded from, without the weights' bytes; None for a run or
             a config.
         run_config: the resolved config of the run that it was loaded from, with its overrides.
-        overrides: those that it was loaded with, if any. A pipeline that has a member of this name
-            keeps its own.
+        overrides: those that it was loaded with, if any.
         cache_dir: the Hub cache that has the backbones of its package; None for the default one.
         ood_detector: statistics of the training images, with which ``predict`` recognises
             out-of-distribution input; None if they are unknown. Set it to None to skip that check.
@@ -89,13 +76,12 @@ class Model(nn.Module):
     preprocess: Preprocess | None = None
     package: Package | None = None
     run_config: dict[str, Any] | None = None
-    overrides: dict[str, Any] | None = cast(Any, _PipelineOverrides())
+    overrides: dict[str, Any] | None = None
     cache_dir: str | Path | None = None
     ood_detector: OodDetector | None = None
     pipeline_class: ClassVar[type[nn.Module]]
     task: ClassVar[str]
     frames: int
-    _records_overrides: bool = False  # whether ``overrides`` is ours, and not the pipeline's
     _refusals_of_images: ClassVar[tuple[type[Exception], ...]] = ()
     _keeps_modes: bool = False
     _weights_file: Path | None = None  # that it was loaded from; None if it was only built
@@ -120,11 +106,6 @@ class Model(nn.Module):
         if not isinstance(pipeline, Model):
             pipeline.__class__ = _model_class(cast(type, type(pipeline)))
         model = with_defaults(cast(Model, pipeline), TopDownModel)
-        if not hasattr(model, "overrides"):
-            model.overrides = None
-            model._records_overrides = True
-        if "push_to_hub" in model._modules:  # nn.Module would find the method first
-            vars(model)["push_to_hub"] = model._modules["push_to_hub"]
         model.entry = entry
         model.keypoints = keypoints
         model.preprocess = preprocess
@@ -247,10 +228,6 @@ class Model(nn.Module):
         # pickle cannot look up a generated class by its name, but it can look up the pipeline's
         return _empty_model, (self.pipeline_class,), self.__getstate__()  # type: ignore[no-untyped-call]
 
-    def __setstate__(self, state: dict[str, Any]) -> None:
-        super().__setstate__(state)  # type: ignore[no-untyped-call]
-        with_defaults(self, TopDownModel)  # an earlier release may have pickled it
-
 
 def to_model_input(model: Model, images: Images | PreprocessedImages | Tensor) -> Tensor:
     """Return `Preprocess.to_batch` of a model that has ``preprocess``, on its device and dtype."""
@@ -291,7 +268,7 @@ def _list_refusals_of_images(pipeline_class: Any) -> tuple[type[Exception], ...]
         return AttributeError, TypeError
     # A user's forward may keep the annotation of its base, and take images too.
     owner = next(base for base in pipeline_class.__mro__ if "forward" in vars(base))
-    return () if is_built_in(owner) else (Exception,)
+    return () if is_shipped(owner) else (Exception,)
 
 
 def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:
@@ -333,12 +310,9 @@ def _model_class(pipeline_class: type) -> type[Model]:
         "__doc__": pipeline_class.__doc__,
         "_refusals_of_images": _list_refusals_of_images(pipeline_class),
         **wrap_inference_methods(pipeline_class),
-        **undeclared_members(pipeline_class),
     }
     if not hasattr(pipeline_class, "predict"):
         attributes["predict"] = property()  # unreadable, so hasattr(model, "predict") is False
-    if hasattr(pipeline_class, "push_to_hub"):  # a user's own, as from the Hub's mixin
-        attributes["push_to_hub"] = inspect.getattr_static(pipeline_class, "push_to_hub")
     bases = (Model, pipeline_class)
     return new_class(pipeline_class.__name__, bases, exec_body=lambda body: body.update(attributes))
 

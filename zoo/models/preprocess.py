@@ -23,7 +23,6 @@ from registry.contract import summarize_fields
 from registry.findings import Finding
 from registry.framing import CROP_KEY, CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
-from registry.pickles import opens_old_pickles
 from registry.runtime.progress import write_line
 
 ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
@@ -64,7 +63,6 @@ class PreprocessedImages:
         )
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class Preprocess:
     """How images of any size become the input of a model: as its training frames were made.

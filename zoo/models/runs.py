@@ -111,6 +111,6 @@ def describe_fit(folder: Path) -> dict[str, int | None]:
     if record.get("command") != "fit":
         return {}
     seconds = None
-    with suppress(OSError, ValueError, LookupError, TypeError):  # early releases have no plan
+    with suppress(OSError, ValueError, LookupError, TypeError):  # it may have no plan
         seconds = round(json.loads((folder / "plan.json").read_bytes())["seconds"])
     return {"labelled_frames": record.get("labelled_frames"), "seconds": seconds}

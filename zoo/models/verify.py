@@ -6,7 +6,6 @@ import os
 from dataclasses import dataclass, replace
 from typing import Any
 
-from registry.pickles import opens_old_pickles
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package
@@ -15,7 +14,6 @@ from zoo.package.golden_outputs import compare_golden, read_golden
 from zoo.package.reader import EditedPackage
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class VerifyResult:
     """What :func:`verify` found."""

@@ -5,8 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import sqlite3
-from collections.abc import Iterable, Mapping, Sequence
-from itertools import chain
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -143,9 +142,7 @@ def _discard_outdated_crops(
     clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
     # The paths count too, because they name the clips and the frames.
     content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
-    # Earlier releases cropped these in another orientation, and their fingerprints must differ.
-    is_reoriented = any(map(_is_mirrored_or_oblique, recordings))
-    content += " as displayed" * is_reoriented
+    content += " as displayed" * any(map(_is_mirrored_or_oblique, recordings))
     content += "".join(map(ascii, search.values()))
     prefix = f"{str(input_path.absolute())!a} "
     fingerprint = prefix + hashlib.sha256(content.encode()).hexdigest()
@@ -154,9 +151,7 @@ def _discard_outdated_crops(
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
         if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
             return
-        files = chain.from_iterable(clips)
-        has_changed = is_reoriented or search or stored != prefix + _former_digest(files)
-        if has_changed and not _keep_unchanged(folder, recordings, about):
+        if not _keep_unchanged(folder, recordings, about):
             write_line(
                 f"{input_path} has changed since it was cropped, or its regions, finder or "
                 "subject have, so it is cropped again."
@@ -201,12 +196,3 @@ def _digest(files: Sequence[Path]) -> str | None:
     with contextlib.suppress(OSError):  # reading its frames reports that
         return digest_files(files)
     return None
-
-
-def _former_digest(files: Iterable[Path]) -> str:
-    """Return the digest that earlier releases stored beside the crops of these files."""
-    digest = hashlib.sha256()
-    for file in files:
-        status = file.stat()
-        digest.update(repr((str(file), status.st_size, status.st_mtime_ns)).encode())
-    return digest.hexdigest()

@@ -19,14 +19,13 @@ from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
-from components.rendering.methods import finds_subject, own_method
+from components.rendering.methods import finds_subject
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
 from registry.contract import Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.io.folders import check_not_input
-from registry.pickles import opens_old_pickles
 from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
@@ -45,7 +44,6 @@ SEARCH_STEP = 4  # frames between two searches for the subject, before anything 
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class AnimationResult:
     """What :func:`animate` wrote."""
@@ -146,8 +144,7 @@ def animate(
             f"{ref} does not animate images. Give a motion transfer model with an image_size."
         )
     is_relative = best_frame or not absolute
-    # A subclass with a driver of its own finds its faces itself.
-    is_portrait = isinstance(model, Portrait) and is_relative and not own_method(model, "driver")
+    is_portrait = isinstance(model, Portrait) and is_relative
     is_face_model = expects_face_crops(model) and renders.working_size is None
     if finds_subject(model):
         if best_frame:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -18,15 +18,15 @@ from numpy.typing import NDArray
 from torch import Tensor
 from torch.nn.functional import interpolate
 
-from components._compat.rendering import iter_released_forecast
 from components.data.media.resize import Crop, check_crop
 from components.data.media.transparency import Colour
 from components.data.motion.windows import window_around
-from components.rendering.methods import drawing_method, finds_subject
+from components.rendering.methods import finds_subject
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError
 from registry.framing import WHITE
+from registry.optional_methods import find_method
 from zoo.models.preprocess import Preprocess
 from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
 from zoo.rendering.display_aspect import Image, display_size, resize
@@ -103,7 +103,7 @@ class Drawing:
         self, context: Sequence[Image], canvas: Canvas, steps: int, **options: Any
     ) -> Iterable[Tensor]:
         """Return the renders (3, h, w) that follow some frames, the last of which is the canvas."""
-        iterate = drawing_method(self._model, "iter_forecast")
+        iterate = find_method(self._model, "iter_forecast")
         if iterate and getattr(self._model, "context_background", False):
             size = canvas.region_size  # the images of a folder may differ
             seen = [resize(self.canvas(frame).region, size) for frame in context]
@@ -113,7 +113,11 @@ class Drawing:
         if not self._any_size:
             return list(self._model.forecast(frames, steps, **options)[0])
         last = self.to_tensor([canvas.region])  # one at a time, since they may be large
-        iterate = iterate or partial(iter_released_forecast, self._model)
+        if iterate is None:
+            raise ConfigError(
+                f"{self._ref} has a working_size, so it needs a method iter_forecast(frames, "
+                "steps, last). Add it, or set working_size to None."
+            )
         return (batch[0] for batch in iterate(frames, steps, last, **options))
 
 

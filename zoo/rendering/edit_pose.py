@@ -22,7 +22,6 @@ from components.data.subjects.find import MOTION_FINDER
 from components.rendering.animation import as_renders, find_poses
 from components.rendering.methods import finds_subject
 from components.visualization.images import encode_png, to_uint8, write_png
-from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding, KeypointZooWarning, warn, with_origin
@@ -41,7 +40,6 @@ PAGE = Path(__file__).with_name("edit_pose.html")
 MAX_FRAMES = 600  # that an editor holds in memory
 
 
-@accepts_old_names
 class Editor:
     """Frames that a model reconstructs in poses of one's choice.
 
@@ -77,7 +75,7 @@ class Editor:
         if (crop or subject is not None) and box is not None:
             raise ValueError("--box excludes --crop and --subject. Give only one of them.")
         self.model: Any = load(ref, device=best_device())
-        renders = as_renders(self.model, edits=True)
+        renders = as_renders(self.model)
         if renders is None or self.model.preprocess is None:
             raise ConfigError(
                 f"{ref} does not reconstruct images. Give a model that has a decoder."
@@ -258,7 +256,6 @@ class Editor:
         return encode_png(resize(image, size), synthetic=route == "redraw")
 
 
-@accepts_old_names
 def edit(
     ref: str | Path,
     image: str | Path,
@@ -320,7 +317,6 @@ def write_edit(
     return landmarks
 
 
-@accepts_old_names
 def swap(
     ref: str | Path,
     images: Sequence[str | Path],

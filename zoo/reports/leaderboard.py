@@ -11,13 +11,14 @@ from typing import Any
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
-from registry.config.files import find_config
+from registry.config.files import locate_config
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io.folders import LeftOut, claim_folder, replace_outputs
+from registry.migrations.folders import read_leaderboard_inputs
 from registry.runtime.progress import write_line
 from zoo.errors import ZooError
 from zoo.evaluation.evaluate import score
@@ -45,7 +46,7 @@ def leaderboard(
     Raises:
         ConfigError: there is no such config, or another command is writing in ``out``.
     """
-    file, config_text = out / "leaderboard.json", find_config(data).read_text("utf-8")
+    file, config_text = out / "leaderboard.json", locate_config(data).read_text("utf-8")
     left_out = LeftOut(ZooError, OSError, ValueError)
     with claim_folder(out):
         inputs = _digest_test_data(data, out)
@@ -80,8 +81,7 @@ def _read_scores(file: Path, config_text: str, inputs: Mapping[str, str]) -> dic
         return {}
     try:
         earlier = json.loads(file.read_text("utf-8"))
-        # Earlier releases recorded only the text of the config.
-        stored = earlier.get("inputs") or {"the config file": earlier["of"]}
+        stored = read_leaderboard_inputs(earlier)
         scores = dict(earlier["scores"])
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise ConfigError(f"'{file}' is damaged. Delete it, or give another --out.") from error

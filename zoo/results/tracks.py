@@ -12,16 +12,13 @@ from typing import Any
 
 import numpy as np
 
-from components._compat.annotations import Annotations
 from components.data.formats import result_formats
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, filled_to_dense, from_dense, mean_rate, to_dense
 from components.data.formats.regions import Regions
-from registry._compat.later_members import prefer_mixins
 from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, warn
 from registry.instances import PossibleIdSwitch
-from registry.pickles import opens_old_pickles
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
 from zoo.results.masks import Masks, is_outdated
@@ -29,10 +26,8 @@ from zoo.results.time_axis import put_on_time_axis
 
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
 NOT_TRACKED = "these individuals are not tracked"
-LATER_METHODS = ("plot", "plot_trajectories", "save_overlay", "save_cutout", "_repr_html_")
 
 
-@opens_old_pickles
 @dataclass(frozen=True, eq=False, repr=False)
 class Tracks:
     """K landmarks of N individuals in the T frames of one recording.
@@ -91,10 +86,6 @@ class Tracks:
     predicted_frames: Array | None = None
     masks: Masks | None = None
     source_digest: str = ""
-
-    def __init_subclass__(cls, **kwargs: Any) -> None:
-        super().__init_subclass__(**kwargs)
-        prefer_mixins(cls, Tracks, *LATER_METHODS)
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -439,11 +430,6 @@ class Tracks:
             filled[frames[rows], n, k] = True
         scores = None if self.scores is None else np.where(filled, np.float32(0), self.scores)
         return replace(self, xy=xy, scores=scores, filled=filled)
-
-    def rows(self) -> tuple[Annotations, list[int]]:
-        """Return one row per frame and individual, and each row's individual, counted from 1."""
-        labels = to_labels(self).with_rounded_scores()
-        return Annotations.from_labels(labels), (labels.individual_ids + 1).tolist()
 
 
 def to_labels(tracks: Tracks) -> Labels:

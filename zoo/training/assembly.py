@@ -16,7 +16,9 @@ from registry.data import out_of_distribution
 from registry.framing import FRAMING_KEY
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
+from registry.io.provenance import RELEASE
 from registry.io.run_record import RECORD_KEY, RunRecord, read_run_record
+from registry.migrations.configs import RELEASE_KEY
 
 RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
 ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written here, and not trained since
@@ -61,7 +63,8 @@ def write_run(state: dict[str, Any], folder: Path, record: RunRecord) -> None:
     """Write a checkpoint as ``last.pth``, with its ``config.json`` and ``record.json``."""
     record.save(folder)
     with atomic_write(folder / "config.json") as temporary:  # both are replaced at one moment
-        temporary.write_text(state["config"] + "\n", encoding="utf-8")
+        cfg = {**json.loads(state["config"]), RELEASE_KEY: RELEASE}
+        temporary.write_text(json.dumps(cfg, indent=2) + "\n", encoding="utf-8")
         checkpoint.save({**state, RECORD_KEY: record.to_json()}, folder / "last.pth")
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from registry.build import is_component, resolve
 from registry.errors import ConfigError
-from registry.training.initial_weights import DescribedWeights, InitialWeights
+from registry.training.initial_weights import InitialWeights
 from zoo.errors import ZooError
 from zoo.models.load import load
 from zoo.models.metadata import training_only_arguments
@@ -36,10 +36,9 @@ def initial_weights(ref: str) -> InitialWeights:
     ]
     rows.append({"part": "pipeline", "name": model.entry.name})
     rows[-1] |= {"license": model.entry.license} if model.entry.license else {}
-    weights = DescribedWeights(ref, model.state_dict(), rows, list(_find_training_only(node)))
-    weights.model = node
-    weights.framing = model.preprocess.to_record() if model.preprocess else None
-    return weights
+    framing = model.preprocess.to_record() if model.preprocess else None
+    training_only = list(_find_training_only(node))
+    return InitialWeights(ref, model.state_dict(), rows, training_only, node, framing)
 
 
 def _find_training_only(node: Mapping[str, Any], prefix: str = "") -> Iterator[str]:

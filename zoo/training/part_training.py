@@ -14,7 +14,6 @@ from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
 from registry.config.loader import load_config
 from registry.io import checkpoint
-from registry.io.run_record import read_run_record
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
 from registry.type_aliases import Array
@@ -54,11 +53,8 @@ def train_part(
     cfg, last = load_config(cfg, options), folder / "last.pth"
     # These runs are short, so one that cannot resume, as in a moved project, begins again.
     if last.is_file():
-        state = checkpoint.load(last)
-        saved = json.loads(state["config"])
-        # these runs record no config's name, which the record's own is_current asks for
-        is_current = read_run_record(state, folder).release is not None
-        if config_difference(saved, cfg, whole_run=True, is_current=is_current):
+        saved = json.loads(checkpoint.load(last)["config"])
+        if config_difference(saved, cfg, whole_run=True):
             last.unlink()
     job = train(cfg, folder, resume="auto", trial_step=trial_step)
     module = job.evaluated().get_submodule(part)

@@ -27,7 +27,7 @@ from registry.errors import ConfigError, RunError
 from registry.io import provenance
 from registry.io.folders import lock_file_of
 from registry.io.locks import exclusive_lock
-from registry.io.run_record import is_current_run
+from registry.migrations.folders import migrate_sweep_plan
 from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
@@ -231,23 +231,16 @@ def check_resumable(run: SweepRun) -> None:
     plan_file = run.folder / "plan.json"
     if not plan_file.is_file():
         return
-    previous = json.loads(plan_file.read_text("utf-8"))
+    previous = _read_plan(plan_file)
     work_dir = run.folder / MAIN_STAGE
     cfg = run.load_config()
-    is_current = is_current_run(work_dir)
-    changed = config_difference(previous["config"], cfg, whole_run=True, is_current=is_current)
-    was_timed = STEPS_KEY not in previous.get("given", ())
+    changed = config_difference(previous["config"], cfg, whole_run=True)
+    was_timed = STEPS_KEY not in previous["given"]
     if was_timed and previous["seconds"] != run.seconds:
         changed = "--minutes"
     if was_timed == (STEPS_KEY in run.given):
-        if "given" in previous:
-            changed = STEPS_KEY
-        else:
-            write_line(
-                f"{run.folder} keeps the length that an earlier release gave it, whatever "
-                f"{STEPS_KEY} says. To train it anew, give another --out."
-            )
-    if "paces" not in previous:  # the format of earlier releases
+        changed = STEPS_KEY
+    if "paces" not in previous:
         changed = "version of keypoint-zoo"
     if changed:
         raise ConfigError(
@@ -267,10 +260,12 @@ def discard_outdated_scores(run: SweepRun) -> None:
     """Have a run scored again if its metrics or the data that they use have changed."""
     if not (plan_file := run.folder / "plan.json").is_file():
         return
-    plan, cfg = json.loads(plan_file.read_text("utf-8")), json.loads(json.dumps(run.load_config()))
+    plan, cfg = _read_plan(plan_file), json.loads(json.dumps(run.load_config()))
     if any(plan["config"].get(section) != cfg.get(section) for section in ("data", "evaluate")):
         (run.folder / "result.json").unlink(missing_ok=True)
-        write_text(plan_file, json.dumps({**plan, "config": cfg}, indent=2))
+        write_text(
+            plan_file, json.dumps({**plan, "config": cfg, "release": provenance.RELEASE}, indent=2)
+        )
 
 
 def run_sequentially(runs: Sequence[SweepRun]) -> None:
@@ -289,7 +284,7 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
     try:
         plan = _get_plan(run)
         cfg = _apply_plan(run.load_config(), plan, _find_scale(run.load_config(), plan))
-        result["timed"] = STEPS_KEY not in plan.get("given", ())
+        result["timed"] = STEPS_KEY not in plan["given"]
         work_dir = run.folder / MAIN_STAGE
         job = train_and_evaluate(
             cfg, work_dir, resume="auto", find_weights=initial_weights, source=str(run.config)
@@ -321,13 +316,13 @@ def _collect_stages(cfg: Mapping[str, Any], name: str = MAIN_STAGE) -> dict[str,
 
 def _is_given(plan: Mapping[str, Any], stage: str, key: str) -> bool:
     if stage == MAIN_STAGE:
-        return key in plan.get("given", ())
-    return any(each.endswith(f"origins.{stage}.{key}") for each in plan.get("given", ()))
+        return key in plan["given"]
+    return any(each.endswith(f"origins.{stage}.{key}") for each in plan["given"])
 
 
 def _find_scale(cfg: Mapping[str, Any], plan: Mapping[str, Any]) -> float:
     """Return the factor by which the stages without a given length fill the time together."""
-    if STEPS_KEY in plan.get("given", ()):
+    if STEPS_KEY in plan["given"]:
         return 1.0
     full_seconds = sum(
         plan["paces"][name] * stage["train"]["iterations"]
@@ -372,7 +367,11 @@ def _get_plan(run: SweepRun) -> dict[str, Any]:
     plan = {"paces": paces, "seconds": run.seconds, "given": run.given}
     # Several processes may have measured at once; the first to get here decides.
     with exclusive_lock(lock_file_of(run.folder.parent / "plans")):
-        plan = {**(_read_first_plan(run.seed_folders) or plan), "config": cfg}
+        plan = {
+            **(_read_first_plan(run.seed_folders) or plan),
+            "config": cfg,
+            "release": provenance.RELEASE,
+        }
         write_text(run.folder / "plan.json", json.dumps(plan, indent=2))
     return plan
 
@@ -380,7 +379,7 @@ def _get_plan(run: SweepRun) -> dict[str, Any]:
 def _read_first_plan(folders: Sequence[Path]) -> dict[str, Any] | None:
     for folder in folders:
         if (file := folder / "plan.json").is_file():
-            return dict(json.loads(file.read_text("utf-8")))
+            return _read_plan(file)
     return None
 
 
@@ -404,3 +403,7 @@ def _measure_step_time(cfg: Mapping[str, Any], run: SweepRun) -> float:
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     raise AssertionError("a million iterations took less than the time of a measurement")
+
+
+def _read_plan(file: Path) -> dict[str, Any]:
+    return migrate_sweep_plan(json.loads(file.read_text("utf-8")))

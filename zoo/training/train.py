@@ -29,6 +29,7 @@ from registry.runtime.distributed import init_distributed
 from registry.runtime.precision import requested_precision, use_precision
 from registry.runtime.progress import write_line
 from registry.training.job import Job
+from registry.training.resume_settings import with_run_settings
 from registry.training.runner import Interrupted, train_and_evaluate
 from registry.training.work_dir import default_work_dir, parse_resume
 from registry.type_aliases import PathLike
@@ -109,7 +110,8 @@ def train(
         work_dir: the folder of the run; by default ``work_dirs/CONFIG``, or that of a given run.
         options: dotted key -> value, such as ``{"train.iterations": 1000}``.
         resume: True continues the run in ``work_dir``, if there is one, and only scores a finished
-            one again. A path names the checkpoint or the run to continue.
+            one again. A path names the checkpoint or the run to continue. The run keeps the
+            settings in its ``config.json``, apart from those that the call changes.
         rehearse: make a short run at full size, on generated figures (True) or on these clips.
         download: accept the terms of Simplified Human3.6M, and fetch it if the config needs it and
             its folder is absent or empty. Otherwise a terminal asks first.
@@ -143,6 +145,7 @@ def train(
             result = _run_recipe(cfg, folder, start, launcher)
         else:
             init_distributed(launcher)  # all processes must choose the same config
+            cfg = with_run_settings(cfg, folder, start)
             fetch_missing_data(cfg, has_consent=download)
             job = train_and_evaluate(
                 with_installed_start(cfg, folder, start),

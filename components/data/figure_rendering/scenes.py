@@ -19,7 +19,6 @@ from components.data.figure_rendering.skeleton import Skeleton
 from components.data.figure_rendering.surfaces import Figure, random_figure, random_proportions
 from components.data.generated.cameras import Camera, record
 from components.data.generated.noise import Rng, log_uniform, random_tint
-from registry.pickles import fills_old_pickles
 from registry.type_aliases import Array
 
 FRAMES_PER_POSE = 20  # in a clip, a figure moves from one drawn pose to the next
@@ -66,7 +65,6 @@ class _Actor(NamedTuple):
     places: Array  # (poses, 3) of the centre of its keypoints
 
 
-@fills_old_pickles(_framed=lambda scene: list(scene._setting.skeleton.keypoints))
 class Scene:
     """One clip, which depends on its seed alone."""
 

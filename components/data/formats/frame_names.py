@@ -8,12 +8,10 @@ from pathlib import Path
 from typing import overload
 
 from components.data.formats.spreadsheet import is_image_name
-from registry.plain_types import stored_as_plain
 
 MAX_LISTED_FRAMES = 5
 
 
-@stored_as_plain
 @dataclass(frozen=True)
 class FrameNames(Sequence[str]):
     """The names ``PREFIX/000000``, ``PREFIX/000001``, ... of a video's frames, made on demand."""

@@ -58,8 +58,8 @@ class VideoReader:
     Args:
         path: the video file.
         warn: give that warning; otherwise, check `missing`.
-        quarter_turns_only: read the display matrix as releases before 0.5.0 did, which took a
-            mirror for a rotation. The sets that they prepared hold such frames.
+        quarter_turns_only: take the display matrix for a quarter turn, even if it mirrors. Some
+            prepared sets hold their frames in that orientation.
 
     Attributes:
         missing: a lower bound on the number of undecodable frames; known after a full pass.

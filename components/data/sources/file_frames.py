@@ -50,12 +50,10 @@ class FileFrames:
         labelled: positions, among the frames of all clips, of those with keypoints.
         damage: a finding for each file that is left out, or read only in part.
         skipped_notes: lines on the files that are neither images nor videos.
-        found_files: `list_files` with the damaged images among them.
     """
 
     damage: Sequence[Finding] = ()
     skipped_notes: Sequence[str] = ()
-    found_files: Sequence[Path] = ()
 
     def __init__(
         self,
@@ -106,7 +104,6 @@ class FileFrames:
         frame_bytes = 3 * math.prod(as_pair(image_size))
         check_images([p for clip in selected if not clip.one_file for p in clip.paths], left_out)
         found = self._index_clips(selected, shortest, cache_mb * 2**20 // frame_bytes, left_out)
-        self.found_files = [file for clip in found for file in clip.paths]
         if not self._clips:
             left_out.raise_first()
             raise ValueError(

@@ -37,13 +37,14 @@ import numpy as np
 
 from components.data.formats.labels import MISSING
 from components.data.media.resize import fit_affine, to_normalized
+from registry.migrations.sets import migrate_about
 from registry.roles import READERS
 from registry.runtime import shell
 from registry.type_aliases import Array
 
 STORE_FILE = "frames.sqlite"
 FORMAT_VERSION = 1
-# Sets of earlier versions lack these tables, and get them when they are extended.
+# A set may lack these tables, and gets them when it is extended.
 OPTIONAL_TABLES = (
     "CREATE TABLE IF NOT EXISTS scenes "
     "(clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER, image BLOB)",
@@ -152,6 +153,12 @@ def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
     return database
 
 
+def read_about(database: sqlite3.Connection) -> dict[str, Any]:
+    """Return the table ``about`` of a set, by key."""
+    rows = database.execute("SELECT key, value FROM about")
+    return migrate_about({key: json.loads(value) for key, value in rows})
+
+
 def decode_points(points: str | None, window: Any, count: int) -> tuple[Array, Array]:
     """Return keypoints (J, 2) normalized to a window, and which are annotated (J,)."""
     if points is None:
@@ -163,7 +170,7 @@ def decode_points(points: str | None, window: Any, count: int) -> tuple[Array, A
 
 
 def lend_missing_tables(database: sqlite3.Connection) -> None:
-    """Give an earlier release's set its missing tables for the time of this connection.
+    """Give a set its missing tables for the time of this connection.
 
     Its file stays as it is unless it gains a clip, since runs know it by its bytes.
     """

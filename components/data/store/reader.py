@@ -52,6 +52,7 @@ from components.data.store.subject_tables import decode_mask
 from components.data.subjects.find import FILE_FINDER, MOTION_FINDER, STUDENT_FINDER, TRACKED_FINDER
 from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
+from registry.migrations.sets import UNNAMED_FINDER, UNRECORDED_SUPERVISION, migrate_about
 from registry.runtime import shell
 from registry.subjects import UNKNOWN
 from registry.type_aliases import Array
@@ -126,7 +127,7 @@ class FrameStore:
         self._image_cache: dict[int, Array] = {}  # images by number
         self._row_cache: dict[tuple[str, int], tuple[Any, ...]] = {}  # their names, crops, points
         rows = self._query("SELECT key, value FROM about")
-        self.about: dict[str, Any] = {key: json.loads(value) for key, value in rows}
+        self.about = migrate_about({key: json.loads(value) for key, value in rows})
         if not self.about.get("complete"):
             raise ValueError(INCOMPLETE_MESSAGE.format(root))
         self.keypoint_names = tuple(self.about["names"])
@@ -206,11 +207,10 @@ class FrameStore:
     def crop_scale(self) -> float | None:
         """Side of the crops relative to the subject's length; None without autocropping."""
         options: dict[str, Any] = self.about.get("options", {})
-        # options are stored as they were given, possibly under their former names
-        is_autocropped = options.get("autocrop", options.get("follow", True))
+        is_autocropped = options.get("autocrop", True)
         if self.about.get("reader") not in AUTOCROP_READERS or not is_autocropped:
             return None
-        return float(options.get("crop_scale", options.get("room", DEFAULT_CROP_SCALE)))
+        return float(options.get("crop_scale", DEFAULT_CROP_SCALE))
 
     @property
     def has_whole_frames(self) -> bool:
@@ -490,15 +490,14 @@ class FrameStore:
             return []
         findings = filter(None, map(self.finding, range(len(self._clips))))
         names = sorted({finding["finder"] for finding in findings})
-        return names or [MOTION_FINDER]  # before 0.8.0, it was the only one and went unnamed
+        return names or [UNNAMED_FINDER]
 
     @property
     def supervision(self) -> list[str]:
         """The labels, or the models trained on labels, that its masks come from."""
         findings = map(self.finding, range(len(self._clips)))
         sources = {finding.get("supervision", "") for finding in findings}
-        if "detectors/sam2" in self.finders:  # 0.8.0 recorded only its name
-            sources.add("SAM 2")
+        sources |= {UNRECORDED_SUPERVISION.get(finder, "") for finder in self.finders}
         return sorted(filter(None, sources))
 
     def describe_finder(self) -> Framing:

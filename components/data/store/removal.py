@@ -7,6 +7,8 @@ import sqlite3
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from components.data.store.database import read_about
+
 # The rows that belong to the recordings which are not kept, in an order in which they can go.
 _CLIPS = "SELECT number FROM clips WHERE file NOT IN kept"
 _FRAMES = f"""SELECT f.number FROM clips c JOIN frames f
@@ -22,10 +24,9 @@ _CONDITIONS = {
 def list_finished(database: sqlite3.Connection, about: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return the names of the clips of each recording that a set holds whole, by its file.
 
-    There are none if the set has other facts than those of `about`, or is from before 0.9.0.
+    There are none if the set has other facts than those of `about`, or has recorded no searches.
     """
-    rows = database.execute("SELECT key, value FROM about")
-    stored = {key: json.loads(value) for key, value in rows}
+    stored = read_about(database)
     wanted = json.loads(json.dumps(about))
     if "release" not in stored or any(stored.get(key) != wanted[key] for key in wanted):
         return {}

@@ -15,15 +15,6 @@ from registry.raw import RawClip
 from registry.subjects import Camera
 
 
-def adopt_searches(database: sqlite3.Connection) -> None:
-    """Mark the recordings of an earlier release's complete set, before it is extended."""
-    with database:
-        database.execute(
-            "INSERT OR IGNORE INTO searches (file) SELECT file FROM clips JOIN findings "
-            "ON clip = number WHERE EXISTS (SELECT 1 FROM about WHERE key = 'complete')"
-        )
-
-
 def record_search(database: sqlite3.Connection, labels: RawClip, notes: Sequence[str]) -> None:
     """Mark a recording as finished, within the caller's transaction."""
     plain = [note.to_dict() if isinstance(note, Finding) else note for note in notes]
@@ -70,7 +61,7 @@ def _has_points(database: sqlite3.Connection, labels: RawClip) -> bool:
 
 
 def _derive_notes(database: sqlite3.Connection, labels: RawClip) -> list[str]:
-    """Return what the findings tell of the notes, which earlier releases did not store."""
+    """Return what the findings tell of the notes, for a search that has stored none."""
     notes: list[str] = []
     for finding in _read_findings(database, labels.file):
         notes += describe_camera(Camera(moves=finding.get("camera_moves", False)))

@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 
 from components.data.motion.windows import draw_mask
-from components.data.subjects.find import MOTION_FINDER
+from registry.migrations.sets import UNNAMED_FINDER
 from registry.raw import RawClip
 from registry.type_aliases import Array
 
@@ -39,14 +39,14 @@ def decode_mask(data: bytes, size: Sequence[int]) -> Array | None:
 
 
 def read_finders(database: sqlite3.Connection) -> dict[str, str]:
-    """Return the finder of each recording in a set; earlier releases had only that by motion."""
+    """Return the finder of each recording in a set."""
     rows = database.execute("SELECT file, record FROM clips LEFT JOIN findings ON clip = number")
     finders: dict[str, str] = {}
     for file, record in rows:
         if record:
             finders[file] = json.loads(record)["finder"]
         else:  # also a clip that is cut around labels, which says nothing of its recording
-            finders.setdefault(file, MOTION_FINDER)
+            finders.setdefault(file, UNNAMED_FINDER)
     return finders
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import zlib
 from collections import Counter, defaultdict
 from pathlib import Path
@@ -11,7 +10,7 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.store.database import connect, decode_points
+from components.data.store.database import connect, decode_points, read_about
 from registry.findings import Finding
 from registry.roles import READERS
 from registry.runtime.progress import progress_bar
@@ -57,7 +56,7 @@ def validate_store(root: str | Path) -> ValidationReport:
         ValueError: it is incomplete or not a prepared set.
     """
     database = connect(root)
-    about = {key: json.loads(v) for key, v in database.execute("SELECT key, value FROM about")}
+    about = read_about(database)
     skipped = database.execute("SELECT name, reason FROM skipped").fetchall()
     errors, notes = [], []
     if not about.get("complete"):

@@ -28,6 +28,7 @@ from components.data.store.database import (
     keep_lent_tables,
     lend_missing_tables,
     open_database,
+    read_about,
 )
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.recordings import (
@@ -38,15 +39,14 @@ from components.data.store.recordings import (
     search_in_workers,
 )
 from components.data.store.repeat import Comparison
-from components.data.store.searches import adopt_searches, record_search
+from components.data.store.searches import record_search
 from components.data.store.subject_tables import read_crops, read_finders
-from components.data.subjects.find import LABEL_FREE_FINDER, STUDENT_FINDER, TRACKED_FINDER
-from registry._compat.configs import translate_component
+from components.data.subjects.find import STUDENT_FINDER
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
 from registry.io.folders import claim_folder
-from registry.io.locks import is_stale
 from registry.io.provenance import RELEASE
+from registry.migrations.sets import FORMER_FINDERS, adopt_searches
 from registry.optional_methods import find_method
 from registry.raw import RawClip
 from registry.runtime.progress import progress_bar, track_progress, write_line
@@ -55,7 +55,6 @@ from registry.runtime.workers import map_ahead, open_pool
 
 SPOOL_DIR = ".spool"
 WORK_DIR = ".unfinished"  # of the finders; unlike the spool, it outlives an interruption
-FORMER_FINDERS = {None: LABEL_FREE_FINDER, "0.9.0": TRACKED_FINDER}  # the default, by release
 PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
 CLIPS_PER_TRANSACTION = 32  # an interruption loses at most this many clips
 
@@ -117,7 +116,7 @@ def prepare(
     spool_dir, suffix = out.absolute() / SPOOL_DIR, ".png" if reader.lossless else ".jpg"
     encode = partial(encode_clip, size=size, fit=fit, suffix=suffix, spool_dir=spool_dir)
     rank, world_size = init_work_sharing(launcher)
-    divide = find_method(reader, "_divide_recordings", 0)
+    divide = find_method(reader, "_divide_recordings")
     recordings: Recordings | None = divide() if divide else None
     if recordings:
         reader._work_dir = out.absolute() / WORK_DIR
@@ -139,7 +138,6 @@ def prepare(
         "licence": reader.about.licence,
     }
     with claim_folder(out), translate_disk_errors(out / STORE_FILE):
-        is_stale(out / ".preparing", remove=True)  # the lock file of earlier releases
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
@@ -194,8 +192,7 @@ def _recall_crops(reader: Any, database: sqlite3.Connection) -> None:
     reader.earlier_finders = read_finders(database)
     if reader.keypoint_names:  # only changed labels make it return to a finished recording
         reader.earlier_crops = read_crops(database)
-    row = database.execute("SELECT value FROM about WHERE key = 'release'").fetchone()
-    release = row and json.loads(row[0])
+    release = read_about(database).get("release")
     # A model that has learned from a set must find the subject of all its recordings alike.
     if release in FORMER_FINDERS and reader.default_finder == STUDENT_FINDER:
         reader.default_finder = FORMER_FINDERS[release]
@@ -296,13 +293,8 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
             for statement in OPTIONAL_TABLES:
                 database.execute(statement)
         return database
-    stored = {key: json.loads(v) for key, v in database.execute("SELECT key, value FROM about")}
+    stored = read_about(database)
     requested = json.loads(json.dumps(about))
-    for origin in (stored, requested):  # either may use former names of the reader's arguments
-        if "reader" in origin and "options" in origin:
-            node = {**origin["options"], "type": f"readers/{origin['reader']}"}
-            origin["options"] = translate_component(node)
-            origin["reader"] = origin["options"].pop("type").removeprefix("readers/")
     if differing := [key for key in about if stored.get(key) != requested[key]]:
         database.close()
         key = differing[0]

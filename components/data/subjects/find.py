@@ -21,7 +21,7 @@ from registry.roles import DETECTORS
 from registry.subjects import Box, Camera, Mask, Prompt, Subjects, SubjectTrack
 from registry.type_aliases import Array
 
-TRACKED_FINDER = "detectors/tracked"  # for short recordings, and in sets of 0.9.0
+TRACKED_FINDER = "detectors/tracked"  # for short recordings
 STUDENT_FINDER = "detectors/student"  # the default, which leaves short recordings to the former
 LABEL_FREE_FINDER = "detectors/auto"  # also that of a model which records none
 MOTION_FINDER = "detectors/motion"

@@ -14,7 +14,6 @@ from components.data.motion.foreground import downscale
 from components.data.motion.keyframe_choice import cover_shot, sample_evenly
 from components.data.motion.optical_flow import dense_flow, pixel_grid
 from components.data.subjects.footage import Footage
-from registry.pickles import opens_old_pickles
 from registry.runtime.progress import track_progress
 from registry.subjects import Box
 from registry.type_aliases import Array
@@ -30,7 +29,6 @@ MOTION_OVER_MEDIAN = 3.0  # what moves has at least so many times the background
 MOTION_OF_FASTEST = 0.25  # and this share of the speed of the fastest pixels
 
 
-@opens_old_pickles
 @dataclass(slots=True)
 class Keyframe:
     """One frame, shrunk to the working size and compressed.

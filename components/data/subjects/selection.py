@@ -10,7 +10,6 @@ from numbers import Real
 from pathlib import Path
 from typing import Any
 
-from registry.pickles import opens_old_pickles
 from registry.subjects import PROMPT_FORMS, Prompt
 
 SubjectLike = str | int | Sequence[float] | Sequence[str | Sequence[float]]
@@ -20,7 +19,6 @@ CLASS_NAME = re.compile(r"[^\W\d][\w -]*")
 LEARNED = "?"  # ends a value that a model remembers of its training, and that no user has given
 
 
-@opens_old_pickles
 @dataclass(frozen=True)
 class Selection:
     """The user's word on the subjects of one recording; false if there is none.

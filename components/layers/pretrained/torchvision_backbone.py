@@ -16,13 +16,11 @@ from components.layers.pretrained.feature_stages import (
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.io.downloads import torchvision_state_dict
-from registry.pickles import fills_old_pickles
 
 # DenseNet's published files have norm.1 for the layer norm1.
 DOTTED_LAYER = re.compile(r"(denselayer\d+\.[a-z]+)\.(?=\d\.)")
 
 
-@fills_old_pickles(_stage_ends=lambda _: [])
 class TorchvisionBackbone(FeatureStages):
     """A classifier without its head; a stage is the last output at each resolution.
 

@@ -19,7 +19,6 @@ from components.layers.pretrained.feature_stages import (
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding, warn
 from registry.io.downloads import MissingWeightsError, hub_file
-from registry.pickles import fills_old_pickles
 
 # plain vision transformers, for which the library has no backbone class
 PLAIN_TRANSFORMERS = ("vit", "deit", "vit_msn", "ijepa")
@@ -29,7 +28,6 @@ HALF_NORMALIZED = ("vit", "beit")
 HALF_NORMALIZATION = {"mean": (0.5, 0.5, 0.5), "std": (0.5, 0.5, 0.5)}
 
 
-@fills_old_pickles(normalization=None)
 class TransformersBackbone(FeatureStages):
     """A model of ``AutoBackbone``, or a plain vision transformer; a stage of these is a block.
 
@@ -71,7 +69,7 @@ class TransformersBackbone(FeatureStages):
             finding = Finding("assumed_normalization", message, name=name, assumed=assumed)
             warn(finding, stacklevel=2)
         super().__init__(network, normalization or assumed, layers, size)
-        # saved with the weights, because those of release 0.5.0 were trained with ImageNet's
+        # saved with the weights; any that lack it were trained with ImageNet's
         self.register_buffer("normalization", _as_tensor(assumed) if is_half else None)
         network._weight_conversions = None  # the names must not depend on the file that was loaded
         self.register_state_dict_post_hook(_to_saved_names)

@@ -155,7 +155,7 @@ def _is_plain(value: Any) -> bool:
 
 def load_hook_state(runner: Any, checkpoint: Mapping[str, Any]) -> None:
     """Call ``after_load_checkpoint`` with what :func:`save_hook_state` has returned."""
-    if "hooks" not in checkpoint:  # before 0.5.0, no hook was asked for its state
+    if "hooks" not in checkpoint:
         return
     state = {"meta": {"epoch": 0, "iter": checkpoint["iteration"]}, **checkpoint["hooks"]}
     saved_nodes = [node for _, node in hook_nodes(json.loads(checkpoint["config"]))]

@@ -29,7 +29,7 @@ def unknown_name_error(text: str, name: str, known: Collection[str]) -> ConfigEr
 
 
 def warn_of_no_effect(error: NoEffectError) -> None:
-    """Say that a hook or a scheduler is left out; configs for 0.4.0 could hold any."""
+    """Say that a hook or a scheduler is left out, as in a config that was copied from mmpose."""
     message = "{error} It is ignored."
     warn(Finding("ignored_key", message, error=error))
 

@@ -211,4 +211,4 @@ def resumed_groups(
     for old, new in zip(saved, current):
         kept = {k: v for k, v in old.items() if k.removeprefix("initial_") not in SCHEDULED_KEYS}
         groups.append({**new, **kept})
-    return groups + [dict(added) for added in current[len(saved) :]]
+    return groups

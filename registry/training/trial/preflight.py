@@ -9,7 +9,6 @@ from typing import Any
 
 from mmengine.dist import all_gather_object
 
-from registry._compat.configs import former_losses
 from registry.build import build, build_model, is_component, resolve
 from registry.composition.inferences import get_notes
 from registry.config.edits import walk
@@ -140,7 +139,7 @@ def _fetch_weights(stage: Stage) -> None:
     checked = []
     for path, node, argument in components:
         # a new run can do without the ResNet-18 of its loss; see config_to_start
-        if node in checked or (stage.is_new and replaces_random_vgg(node)):
+        if node in checked or (stage.is_new and can_use_random_vgg(node)):
             continue
         checked.append(node)
         try:
@@ -165,19 +164,23 @@ def _pretrained_components(section: Any, name: str) -> Iterator[tuple[str, Any, 
                 yield path, node, argument
 
 
-def replaces_random_vgg(node: Any) -> bool:
-    """Return whether a loss has the ResNet-18 that a shipped config took in place of its VGG."""
+def can_use_random_vgg(node: Any) -> bool:
+    """Return whether a loss has a ResNet-18, and the ``width`` of a VGG that can stand in."""
     is_resnet = isinstance(node, Mapping) and node.get("weights") == f"hf:{RESNET_REPO}"
-    return is_resnet and former_losses({"losses": {"loss": node}}) is not None
+    return is_resnet and "name" in node and "width" in node
 
 
 def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return ``cfg`` or, if its ResNet-18 is unavailable, a copy with the former random VGG.
+    """Return ``cfg`` or, if its ResNet-18 is unavailable, a copy with a random VGG.
 
     The caller must then show `OFFLINE_MESSAGE`. All processes of a job get the same answer.
     """
     losses = cfg.get("losses") or {}
-    replaced = {key: node for key, node in losses.items() if replaces_random_vgg(node)}
+    replaced = {
+        key: {**node, "weights": "random"}
+        for key, node in losses.items()
+        if can_use_random_vgg(node)
+    }
     if not replaced:
         return cfg
     file = None
@@ -185,4 +188,4 @@ def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
         file = hub_file(RESNET_REPO, None, "model.safetensors")
     if all(all_gather_object(file is not None)):
         return cfg
-    return {**cfg, "losses": {**losses, **(former_losses({"losses": replaced}) or {})}}
+    return {**cfg, "losses": {**losses, **replaced}}

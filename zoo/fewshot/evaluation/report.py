@@ -13,10 +13,8 @@ from numpy.typing import NDArray
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
 from registry.evaluation.evaluator import write_metrics
-from registry.pickles import opens_old_pickles
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
-from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot.evaluation import cross_validation as cv
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.labels.label_table import normalize, single_poses
@@ -35,9 +33,8 @@ METHOD_DESCRIPTIONS = {
 }
 
 
-@opens_old_pickles
 @dataclass(frozen=True, eq=False)
-class FitResult(ReleasedFitFields):
+class FitResult:
     """A model for J named keypoints, and its expected error.
 
     An error is the mean distance from where a person would place a keypoint. Except for

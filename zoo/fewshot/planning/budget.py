@@ -217,12 +217,10 @@ def open_budget(
         maker = replace(maker, is_propagated=True, covers_set=covers_set(store))
         if given is not None and given.split:
             raise ConfigError(f"'{plan}' needs labels for a validation split. Leave out --plan.")
-    if has_begun and (out / PLAN_FILE).is_file():
+    if has_begun:
         schedule = Schedule.load(out / PLAN_FILE)
         if given is not None and given != _restarted(schedule):
             raise ConfigError(f"'{out}' began with another plan than '{plan}'. Give another --out.")
-    elif has_begun:
-        schedule = _schedule_without_plan(replace(maker, split=False))
     else:
         schedule = given or _new_schedule(maker, store, initial_sizes, minutes)
         schedule.tests_new_labels = count - num_known >= NUM_FOLDS
@@ -279,17 +277,6 @@ def _new_schedule(
         detector_iterations=maker.detector_iterations(detector_scale),
         sizes=sizes,
         is_student=recipe.is_student,
-        config_iterations=maker.iterations(PIXELS),
-    )
-
-
-def _schedule_without_plan(maker: StageMaker) -> Schedule:
-    """Return the schedule of a folder that release 0.3.0 began, which stored none."""
-    stages = [maker.first(1), maker.later(1)]
-    return Schedule(
-        [replace(stage, num_views=max(stage.num_views, maker.num_labelled)) for stage in stages],
-        detector_iterations=maker.detector_iterations(1),
-        validate_detector=False,
         config_iterations=maker.iterations(PIXELS),
     )
 

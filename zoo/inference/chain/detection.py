@@ -18,7 +18,6 @@ from registry.image_size import ImageSize
 from registry.instances import Detections
 from registry.protocols import InstanceDetector, with_defaults
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
-from zoo._compat.top_down import with_find_instances
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.scenery import Scenery
 from zoo.models.model import Model
@@ -122,7 +121,7 @@ class TopDown:
     def of_model(cls, model: Model, given_count: int | None = None) -> TopDown:
         """Return the stage of a model that has a detector."""
         assert model.preprocess is not None
-        detector = with_defaults(with_find_instances(model.instance_detector), InstanceDetector)
+        detector = with_defaults(model.instance_detector, InstanceDetector)
         size, expected = model.preprocess.image_size, model.min_mean_score or 0.0
         return cls(detector, size, given_count, expected, model.predict_thresholds)
 

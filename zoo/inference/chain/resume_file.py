@@ -2,8 +2,8 @@
 
 It holds the SHA-256 of a key, then rows of little-endian float32. Without a detector, a row is the
 peaks of one frame. With one, a row is an instance: 1 if it is the last of its frame, its score, its
-side, its peaks and perhaps its appearance; a frame without instances has a row of NaN. Earlier
-releases wrote the same, without appearance. With regions, each region of a frame counts as a frame.
+side, its peaks and perhaps its appearance; a frame without instances has a row of NaN. With
+regions, each region of a frame counts as a frame.
 If the networks compute in less than float32, the name of that precision precedes the digest.
 """
 
@@ -13,12 +13,12 @@ import contextlib
 import hashlib
 import math
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
 
-from registry.io.atomic import atomic_write, translate_disk_errors
+from registry.io.atomic import translate_disk_errors
 from registry.runtime.precision import EXACT, LOWER_PRECISIONS
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
@@ -47,7 +47,6 @@ class ResumeFile:
         key: what the rows depend on; a file with another key is started anew.
         shape: (K, P, 3), that of one instance's peaks.
         is_top_down: whether a detector finds the instances.
-        former_keys: those that earlier releases gave the same rows.
         appearance_length: D, the values that describe an instance's appearance; 0 for none.
         precision: that of the networks.
     """
@@ -56,7 +55,6 @@ class ResumeFile:
     key: str
     shape: tuple[int, int, int]
     is_top_down: bool
-    former_keys: tuple[str, ...] = ()
     appearance_length: int = 0
     precision: str = EXACT
 
@@ -71,8 +69,6 @@ class ResumeFile:
         """
         file, header = self.path, self._header(self.key)
         with translate_disk_errors(file):
-            if self.appearance_length:
-                self._add_appearance()
             start, data = self._read_whole_frames()
             size = len(data)
             del data  # the rows wait on the disk, while the frames take the memory
@@ -99,21 +95,11 @@ class ResumeFile:
         digest = hashlib.sha256(text.encode("utf-8", "replace")).digest()
         return TAGS.get(self.precision, b"") + digest
 
-    def _add_appearance(self) -> None:
-        """Convert a file whose rows lack the appearance; it stays unknown in them."""
-        without = replace(self, appearance_length=0)
-        start, data = without._read_whole_frames()
-        if start:
-            rows = np.frombuffer(data, "<f4").reshape(-1, without._row_length)
-            rows = np.pad(rows, ((0, 0), (0, self.appearance_length)), constant_values=np.nan)
-            with atomic_write(self.path) as temporary:
-                temporary.write_bytes(self._header(self.key) + rows.tobytes())
-
     def _read_whole_frames(self) -> tuple[int, bytearray]:
         """Return the number of stored frames and their rows, without a partly written frame."""
         stored = self.path.read_bytes() if self.path.is_file() else b""
         header = self._header(self.key)
-        if not stored.startswith((header, *map(self._header, self.former_keys))):
+        if not stored.startswith(header):
             return 0, bytearray()
         length = self._row_length
         num_frames = num_rows = (len(stored) - len(header)) // (4 * length)

@@ -47,9 +47,9 @@ def check_package(package: Package, entry: Entry, origin: str, advice: str) -> N
     Raises:
         WeightsMismatchError: it does not; the text names the first differences.
     """
-    from registry._compat.configs import translate_architecture
+    from registry.migrations.configs import migrate_architecture
 
-    architecture = translate_architecture(package.config["architecture"])
+    architecture = migrate_architecture(package.config["architecture"])
     model = {**architecture["args"], "type": architecture["type"]}
     if entry.config is None or architecture["type"] != entry.architecture:
         differences = _find_differences(
@@ -146,8 +146,8 @@ def _compare_with_entry(
 
 
 def _load_entry_config(entry: Entry, model: Mapping[str, Any]) -> dict[str, Any]:
-    from registry._compat.corrected_recipes import config_of_model
     from registry.config.loader import load_config
+    from registry.migrations.former_configs import config_of_model
 
     assert entry.config is not None
     return load_config(config_of_model(entry.config, model), entry.options)

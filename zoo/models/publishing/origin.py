@@ -53,8 +53,7 @@ def inherit_history(model: nn.Module, stored: Weights, name: str, repo_id: str |
     if not keys or not all(state[key].equal(original[key].to(state[key])) for key in keys):
         return _derive(model, history, credits)
     is_exact = all(torch.equal(stored[key].double(), original[key].double()) for key in keys)
-    has_overrides = model._records_overrides and model.overrides
-    return history if is_exact and not has_overrides else replace(history, evaluation=[])
+    return history if is_exact and not model.overrides else replace(history, evaluation=[])
 
 
 def _derive(model: Model, history: History, credits: dict[str, Any]) -> History:

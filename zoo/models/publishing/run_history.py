@@ -18,7 +18,6 @@ from PIL import Image
 from torch import nn
 
 from components.data.media.synthetic import NOTE, png_metadata
-from registry._compat.corrected_recipes import config_of_model
 from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config.init_from import flatten, init_sources
@@ -27,6 +26,7 @@ from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.io import provenance
 from registry.io.run_record import read_run_record
+from registry.migrations.former_configs import config_of_model
 from registry.roles import ROLES
 from registry.runtime import shell
 from registry.training.initial_weights import CREDITS_KEY
@@ -160,7 +160,7 @@ def _get_metric_and_data(
     """Return the metric of a row, and id and split of its data, which may differ from the run's.
 
     Args:
-        row: a row of metrics.json; older ones do not state their data.
+        row: a row of metrics.json; it need not state its data.
         cfg: the run's resolved config.
         test_data: id and split of the run's own test data.
     """

@@ -14,7 +14,6 @@ from typing import Any, cast
 import torch
 from torch import Tensor, nn
 
-from registry._compat.signatures import accepts_old_names
 from registry.build import is_component
 from registry.data.out_of_distribution import OodDetector
 from registry.io.start_weights import are_equal
@@ -46,7 +45,6 @@ from zoo.package.golden_outputs import TOLERANCE, compare_golden, compute_golden
 from zoo.package.safetensors_io import to_bytes
 
 
-@accepts_old_names
 def save(
     model: nn.Module,
     dest: str | Path,

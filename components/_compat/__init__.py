@@ -1,1 +1,0 @@
-"""Components and functions that only earlier releases offered, for their configs and programs."""

@@ -1,0 +1,38 @@
+"""Read the settings that commands of earlier releases have left in their folders."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from registry.migrations.configs import migrate_components, migrate_config, parse_release
+
+
+def migrate_fit_settings(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``trials/settings.json`` of a folder of ``fit`` in today's form."""
+    release = parse_release(stored.get("release"))
+    # Up to 0.6.0, frozen networks ran in float32, and validation did not choose the bottleneck.
+    settings = {"precision": "float32", "compares_bottlenecks": False, **stored}
+    if "configs" in stored:
+        configs = stored["configs"].items()
+        settings["configs"] = {part: migrate_config(cfg, release) for part, cfg in configs}
+    if "detector" in stored:
+        settings["detector"] = migrate_components(stored["detector"], release)
+    return settings
+
+
+def migrate_sweep_plan(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``plan.json`` of a run of ``compare`` in today's form.
+
+    Before 0.9.0, ``--minutes`` decided the length of every run, so no key counts as ``given``.
+    """
+    return {
+        "given": [],
+        **stored,
+        "config": migrate_config(stored["config"], stored.get("release")),
+    }
+
+
+def read_leaderboard_inputs(stored: Mapping[str, Any]) -> Mapping[str, str]:
+    """Return what the scores of a leaderboard were made from; at first, only its config's text."""
+    return dict(stored.get("inputs") or {"the config file": stored["of"]})

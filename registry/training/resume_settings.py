@@ -1,0 +1,104 @@
+"""The settings with which a run resumes: those of its ``config.json``, and the user's changes.
+
+A command need not repeat the options that began the run, and a shipped config may have changed
+since. So only what the user asks for anew is taken from the command.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
+from registry.composition.misfit import get_node
+from registry.config.files import SHIPPED_CONFIG_DIR, inherited_files
+from registry.config.init_from import flatten
+from registry.config.loaded import (
+    LoadedConfig,
+    LoadRecord,
+    copy_variables,
+    get_load_record,
+    merge_changes,
+)
+from registry.config.loader import load_config
+from registry.config.options import expand_key
+from registry.errors import ConfigError
+from registry.findings import Finding
+from registry.io.run_record import read_config_name
+from registry.runtime.distributed import log_rank_zero
+from registry.training.initial_weights import CREDITS_KEY
+from registry.training.work_dir import find_resume_checkpoint
+
+Config = Mapping[str, Any]
+
+MAX_NAMED = 8  # differences that the note spells out
+NO_SETTINGS = (INFERRED_KEY, NOTES_KEY, CREDITS_KEY, "origins")
+_ABSENT = object()
+
+
+def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -> dict[str, Any]:
+    """Return the config with which a command resumes, and name what it keeps of the run's.
+
+    Whether the run can go on with the user's changes is checked later, against its checkpoint.
+
+    Args:
+        cfg: the command's result of ``load_config``. It is returned as it is if no run resumes,
+            if it builds on no shipped config, or if it is another config than the run's.
+        work_dir, resume: as for :func:`registry.train`.
+
+    Raises:
+        ConfigError: the folder holds a run that would be replaced, or its config is damaged.
+    """
+    checkpoint, record = find_resume_checkpoint(work_dir, resume), get_load_record(cfg)
+    if checkpoint is None or record is None:
+        return cfg
+    file = checkpoint.with_name("config.json")
+    is_same_config = read_config_name(file.parent) in (None, record.file.stem, record.file.name)
+    shipped = _find_shipped_base(record.file)
+    if not (shipped and is_same_config and file.is_file()):
+        return cfg
+    stored = load_config(file)
+    unchanged = _load_unchanged(shipped, record, stored)
+    if unchanged is None or stored["model"]["type"] != cfg["model"]["type"]:
+        return cfg
+    resumed = merge_changes(unchanged, cfg, stored)
+    if differences := _describe_differences(resumed, cfg):
+        message = "this run keeps the settings in {file}: {differences}"
+        log_rank_zero(Finding("run_settings", message, "note", file=file, differences=differences))
+    return LoadedConfig(resumed, replace(record, variables=copy_variables(resumed)))
+
+
+def _find_shipped_base(file: Path) -> Path | None:
+    """Return the config itself if it is shipped, or else the nearest one that it inherits from."""
+    files = inherited_files(file) if file.is_file() else []
+    return next((f for f in files if f.resolve().parent == SHIPPED_CONFIG_DIR.resolve()), None)
+
+
+def _load_unchanged(shipped: Path, record: LoadRecord, stored: Config) -> Config | None:
+    """Return what the command would give if it asked for nothing new; None if that is unknown.
+
+    That is its shipped config, with the run's own value for each of its options. So an option
+    counts as a change only if its value differs, and then with all that follows from it.
+    """
+    try:
+        values = {key: get_node(stored, expand_key(stored, key), _ABSENT) for key in record.options}
+        return load_config(shipped, {k: v for k, v in values.items() if v is not _ABSENT})
+    except ConfigError:  # such as for a variable that only the user's file has
+        return None
+
+
+def _describe_differences(resumed: Config, asked: Config) -> str:
+    """Return the settings in which a run differs from a command, with both values."""
+    ours, theirs = (
+        dict(flatten({key: value for key, value in cfg.items() if key not in NO_SETTINGS}))
+        for cfg in (resumed, asked)
+    )
+    texts = [
+        f"{key} is {ours.get(key, 'unset')}, not {theirs.get(key, 'unset')}"
+        for key in sorted(ours | theirs, key=lambda key: key.count("."))
+        if ours.get(key) != theirs.get(key)
+    ]
+    more = [f"and {len(texts) - MAX_NAMED} more"] if len(texts) > MAX_NAMED else []
+    return "; ".join(texts[:MAX_NAMED] + more)

@@ -1,1 +1,0 @@
-"""Commands, flags, entries and functions of earlier releases. Imports no torch or mmengine."""
