@@ -46,6 +46,7 @@ plugins:
 nav:
   - Home: index.md
   - Installation: getting-started.md
+  - Upgrading: upgrading.md
   - Tutorials:
       - Track your animal: tutorials/track-your-animal.md
       - Discover and animate: tutorials/discover-and-animate.md

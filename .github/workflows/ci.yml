@@ -52,8 +52,6 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # tests/compat runs earlier releases
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
@@ -67,8 +65,6 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # tests/compat runs earlier releases
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"

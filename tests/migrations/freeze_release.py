@@ -2,7 +2,7 @@
 
 CHECKOUT is a folder with that release's source. Its code, not that of this repository, writes
 ``releases/VERSION``: its resolved configs, and the files of each format that the tables below list
-for it, with the points that it computes from them. Add the files with ``git add -f``.
+for it, with the points that it computes from them.
 """
 
 import contextlib
@@ -358,7 +358,19 @@ def store_format(checkout, version, out):
     return expected
 
 
-def write_expected(frozen, file):
+def store_defaults(version):
+    """Add the release's defaults to those that the migrations write into stored settings."""
+    from registry import ROLES
+    from registry.migrations.defaults import get_defaults
+
+    file = RELEASES.parents[2] / "registry/migrations/defaults.json"
+    owners = ["data", "train", "evaluate", "predict_thresholds"]
+    owners += [name for role in ROLES.values() for name in role.built_in()]
+    defaults = {owner: values for owner in sorted(owners) if (values := get_defaults(owner))}
+    write_sections({**json.loads(file.read_text()), version: defaults}, file)
+
+
+def write_sections(frozen, file):
     """Write the sections as JSON, with one line for each of their items."""
     sections = []
     for title, content in frozen.items():
@@ -388,7 +400,9 @@ def main(checkout, version):
         if version in FITS:
             frozen["fit"] = store_fit(checkout, version, out)
         os.chdir(out)
-    write_expected(frozen, out / "frozen.json")
+    write_sections(frozen, out / "frozen.json")
+    if (checkout / "registry/migrations").is_dir():
+        store_defaults(version)
 
 
 if __name__ == "__main__":

@@ -118,13 +118,13 @@ def test_rows_import_only_from_earlier_rows(package):
 
     def row(parts):
         name = parts[len(prefix)] if len(parts) > len(prefix) else None
-        return -1 if name in (None, "_compat") else rows.index(name if name in rows else "")
+        return -1 if name in (None, "migrations") else rows.index(name if name in rows else "")
 
     folders = {file.parent.name for file in (ROOT / package).glob("*/__init__.py")}
-    assert folders - {"_compat", "bundled", "protocols"} == set(rows) - {""}
+    assert folders - {"migrations", "bundled", "protocols"} == set(rows) - {""}
     entry_points = (f"{package}/__init__.py", f"{package}/__main__.py")
     for file, tree in trees():
-        if not file.startswith(f"{package}/") or "/_compat/" in file or file in entry_points:
+        if not file.startswith(f"{package}/") or "/migrations/" in file or file in entry_points:
             continue
         for module in imports(tree):
             parts = module.split(".")
@@ -142,7 +142,7 @@ def test_loading_a_model_does_not_depend_on_publishing():
 @pytest.mark.slow
 def test_components_of_one_role_do_not_import_another_role():
     # parts are put together by configs; what several need lies in these
-    shared = {"ops", "layers", "data", "visualization", "baselines", "_compat"}
+    shared = {"ops", "layers", "data", "visualization", "baselines"}
     shared |= {"base_pipeline", "diagnostics", "rendering", "training", "wiring"}
     for file, tree in trees():
         parts = file.split("/")
@@ -160,7 +160,7 @@ def test_ops_know_no_registry_and_no_layers():
     for file, tree in trees():
         if file.startswith("components/ops/"):
             modules = [m for m in imports(tree) if m.split(".")[0] in LAYERS]
-            allowed = ("components.ops", "registry._compat", "registry.findings")
+            allowed = ("components.ops", "registry.findings")
             assert all(m.startswith(allowed) for m in modules), f"{file}: {modules}"
 
 
