@@ -37,6 +37,7 @@ def run(
     **options: Any,
 ) -> CommandResult:
     """Run the command."""
+    from components.data.formats.text import read_text
     from zoo.convert import VGG, convert
     from zoo.convert.locations import describe_location
     from zoo.models import installed
@@ -48,7 +49,7 @@ def run(
         if out is not None:
             raise UsageError("--out needs --license: that of the weights, apache-2.0, other ...")
         options["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
-    text = Path(license_text).read_text("utf-8") if license_text else None
+    text = read_text(license_text) if license_text else None
     if out is not None and not install:
         package_dir = convert(source, file, out, license_text=text, **options)
         return CommandResult({"path": package_dir}, [str(package_dir)])

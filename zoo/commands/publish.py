@@ -101,6 +101,7 @@ def run(
     notice("importing torch ...", passing=True)
     import torch
 
+    from components.data.formats.text import read_text
     from registry.runtime.device import use_device
     from zoo.models.publishing.publish import publish_run
 
@@ -109,7 +110,7 @@ def run(
             work_dir,
             None if install_only else out or work_dir / "package",
             repo,
-            license_text=license_text.read_text(encoding="utf-8") if license_text else None,
+            license_text=read_text(license_text) if license_text else None,
             checkpoint_name="best.pth" if best else "last.pth",
             dtype=torch.float16 if half else None,
             image=image,

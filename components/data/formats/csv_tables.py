@@ -36,7 +36,7 @@ from components.data.formats.spreadsheet import (
     title_key,
     unescape_cell,
 )
-from components.data.formats.text import local_name, portable_name
+from components.data.formats.text import local_name, mark_raw_names, portable_name
 from components.data.media.files import VIDEO_SUFFIXES, natural_sort_key
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array, PathLike
@@ -387,13 +387,11 @@ def write_csv(path: PathLike, labels: Labels) -> None:
     flags = [] if labels.filled is None else [f"{name}_{FILLED}" for name in labels.names]
     header += map(escape_cell, flags)
     individuals = [*map(escape_cell, labels.individuals), ""]
-    # Bytes of file names that are not UTF-8 would make the table look like a Windows code page.
-    has_raw_bytes = any(re.search("[\udc80-\udcff]", portable_name(name)) for name in labels.frames)
-    encoding = "utf-8-sig" if has_raw_bytes else "utf-8"
     with (
         atomic_write(path) as temporary,
-        temporary.open("w", encoding=encoding, errors="surrogateescape", newline="") as file,
+        temporary.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file,
     ):
+        file.write(mark_raw_names(labels.frames))
         writer = csv.writer(file)
         writer.writerow(header)
 
@@ -427,6 +425,7 @@ def write_tidy_csv(path: Path, labels: Labels) -> None:
     names, times, filled = [*map(escape_cell, labels.names)], labels.times, labels.filled
     individuals = [*map(escape_cell, labels.individuals), ""]
     with path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file:
+        file.write(mark_raw_names(labels.frames))
         writer = csv.writer(file)
         writer.writerow(TIDY_COLUMNS + [FILLED] * (filled is not None))
         for row, (t, individual) in enumerate(zip(labels.frame_ids, labels.individual_ids)):

@@ -45,7 +45,7 @@ from components.data.formats.spreadsheet import (
     title_key,
     unescape_cell,
 )
-from components.data.formats.text import local_name, read_yaml
+from components.data.formats.text import local_name, mark_raw_names, read_yaml
 from components.data.media.files import natural_sort_key
 from registry.type_aliases import Array, PathLike
 
@@ -353,6 +353,7 @@ def write_deeplabcut_csv(
         number_format: of the cells, such as ``.2f``; by default they are exact.
     """
     levels, values = to_columns(labels, scorer)
+    file.write("" if numbered else mark_raw_names(labels.frames))
     writer = csv.writer(file, lineterminator="\n")
     for level, titles in zip(levels, zip(*product(*levels.values()))):
         writer.writerow([level, *map(escape_cell, titles)])

@@ -22,9 +22,10 @@ from components.data.formats.limits import (
     check_limit,
     check_shape,
 )
-from components.data.formats.text import EncodingError, read_text, stream_lines
+from components.data.formats.text import EncodingError, decode_text, read_text, stream_lines
 from components.data.media.files import IMAGE_SUFFIXES
 from registry.findings import Finding, warn
+from registry.migrations.tables import mark_raw_file_names
 from registry.type_aliases import Array, PathLike
 
 Row = tuple[int, list[str]]  # the row's number in a spreadsheet, and its cells
@@ -312,26 +313,17 @@ def first_key(cells: list[str]) -> str:
     return title_key(next(filter(None, cells)))
 
 
-def _read_table_text(path: PathLike) -> str:
+def _read_table_text(path: PathLike, is_result: bool) -> str:
     try:
         return read_text(path)
     except EncodingError:
-        # Tables of version 0.2 hold file names as the file system's bytes, without a mark.
-        head, *lines = Path(path).read_bytes().split(b"\r\n")
-        row = re.compile(rb'(?:"[^"]*"|[^,]*)(?:,\d+){0,3}(?:,(?:-?\d+\.\d+(?:e[-+]\d+)?)?)+')
-        if not (
-            head.startswith(b"file,")
-            and head.decode("utf-8", "replace").encode() == head
-            and lines[-1:] == [b""]
-            and all(row.fullmatch(line) for line in lines[:-1])
-        ):
-            raise
-        message = (
-            "file names in '{path}' are not UTF-8 and are taken byte for byte. If a spreadsheet "
-            "saved it, save it as 'CSV UTF-8'."
-        )
-        warn(Finding("names_not_utf8", message, path=path), stacklevel=2)
-        return b"\r\n".join((head, *lines)).decode("utf-8", "surrogateescape")
+        text = decode_text(mark_raw_file_names(Path(path).read_bytes(), is_result), path)
+    message = (
+        "file names in '{path}' are not UTF-8 and are taken byte for byte. If a spreadsheet "
+        "saved it, save it as 'CSV UTF-8'."
+    )
+    warn(Finding("names_not_utf8", message, path=path), stacklevel=2)
+    return text
 
 
 def _open_lines(path: PathLike, is_result: bool) -> tuple[Callable[[], Iterator[str]], int]:
@@ -341,7 +333,7 @@ def _open_lines(path: PathLike, is_result: bool) -> tuple[Callable[[], Iterator[
             check_file_size(path)
         if stream := stream_lines(path):
             return stream
-    text = _read_table_text(path)
+    text = _read_table_text(path, is_result)
     # io.StringIO would take 4 bytes per character
     return lambda: (m[0] for m in _LINE.finditer(text)), max(text.count("\n"), text.count("\r"))
 
@@ -359,6 +351,8 @@ def open_table(path: PathLike, is_result: bool = False) -> Table:
         lines = chain([""], islice(iter_lines(), 1, None)) if stated else iter_lines()
         return iter_rows(path, lines, separator)
 
+    # Not csv.Sniffer, which title rows and decimal commas mislead: the right separator is the one
+    # that gives a header.
     separators = [stated[1]] if stated else sorted(",;\t|", key=start.count, reverse=True)
     for separator in separators:
         rows, leading = read_rows(separator), []

@@ -1,12 +1,11 @@
-"""Decode annotation files in the encodings that editors and spreadsheets save them in."""
+"""Read the text files of users: UTF-8 or UTF-16, as plain text, JSON or YAML."""
 
 from __future__ import annotations
 
-import codecs
 import json
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -19,26 +18,13 @@ from components.data.formats.limits import (
     check_json_depth,
     check_limit,
 )
-from registry.findings import Finding, warn
 
 JSON_SUFFIXES = (".json", ".jsonl", ".ndjson")
 _NOT_BLANK = re.compile(r"\S")
-_BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),  # begins with the mark of UTF-16, so it comes first
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-# What other code pages look like when decoded as Windows-1252: rare symbols, a run of accented
-# letters (Cyrillic, Greek, CJK), or an accented capital inside a word (Mac Roman).
-_MOJIBAKE = re.compile(
-    r"[^\x00-\x7fÀ-ÿŒœŠšŽž°µ²€–—‘’“”\xa0]|[À-ÿ]{3}|(?<![A-Za-z])[À-ÿ]{2}(?![A-Za-z])"  # noqa: RUF001
-    r"|(?<=[a-z])[À-ÖØ-ÞŒŠŽ]|(?<=[A-Z])[À-ÖØ-ÞŒŠŽ](?=[a-z])|(?<=[a-z])[‘“”–—](?=[a-z])"  # noqa: RUF001
-)
 
 
 class EncodingError(ValueError):
-    """A file is in a code page that cannot be identified."""
+    """A file is neither UTF-8 nor UTF-16."""
 
 
 class UnparsableFileError(ValueError):
@@ -46,9 +32,7 @@ class UnparsableFileError(ValueError):
 
 
 def read_text(path: str | os.PathLike[str]) -> str:
-    """Return the text of a file in UTF-8, UTF-16, UTF-32 or Windows-1252.
-
-    After a UTF-8 byte order mark, invalid bytes are kept as surrogates, as in file names.
+    """Return the text of a file, decoded by `decode_text`.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -92,22 +76,16 @@ def stream_lines(path: str | os.PathLike[str]) -> tuple[Callable[[], Iterator[st
     It is None for a file in another encoding, which `read_text` must decode as a whole.
     """
     with Path(path).open("rb") as file:
-        errors = "surrogateescape" if file.read(3) == codecs.BOM_UTF8 else "strict"
-        decoder, feeds, returns = codecs.getincrementaldecoder("utf-8")(errors), 0, 0
-        file.seek(0)
-        while chunk := file.read(1 << 20):
-            feeds, returns = feeds + chunk.count(b"\n"), returns + chunk.count(b"\r")
-            try:
-                if "\0" in decoder.decode(chunk):
-                    return None
-            except UnicodeDecodeError:
-                return None
+        encoding, errors = _find_codec(file.read(4))
 
     def iter_lines() -> Iterator[str]:
-        with Path(path).open(encoding="utf-8-sig", errors="surrogateescape", newline="") as text:
+        with Path(path).open(encoding=encoding, errors=errors, newline="") as text:
             yield from text
 
-    return iter_lines, max(feeds, returns)
+    try:
+        return (iter_lines, sum(1 for _ in iter_lines())) if "utf-8" in encoding else None
+    except UnicodeDecodeError:
+        return None
 
 
 class _UniqueKeyLoader(yaml.BaseLoader):  # type: ignore[misc]
@@ -148,45 +126,43 @@ def read_yaml(path: str | os.PathLike[str], *, is_typed: bool = False) -> Any:
 
 
 def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:
-    """Decode the content of the file `path` as `read_text` does; it may be empty."""
-    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), None)
-    if encoding is None and data[:2].count(0) == 1:  # UTF-16 without a mark
-        encoding = "utf-16-le" if data[0] else "utf-16-be"
-    if encoding:
-        try:
-            text = data.decode(encoding)
-        except UnicodeDecodeError as error:
-            raise ValueError(
-                f"'{path}' is not valid {encoding.upper()} at byte {error.start}. Save it as UTF-8."
-            ) from error
-    elif Path(path).suffix.lower() == ".zip":
+    """Decode the content of the file `path`, which may be empty, from UTF-8 or UTF-16.
+
+    Code pages are refused: their bytes do not tell them apart, and a wrong guess garbles names.
+
+    Raises:
+        ValueError: the file is binary; EncodingError if it is in another encoding.
+    """
+    encoding, errors = _find_codec(data)
+    if Path(path).suffix.lower() == ".zip":
         raise ValueError(f"'{path}' is an archive. Unzip it, and pass its folder.")
-    elif b"\0" in data or data.startswith(b"PK\3\4"):
+    if data.startswith(b"PK\3\4") or ("utf-8" in encoding and b"\0" in data):
         raise ValueError(f"'{path}' is not a text file. Save a spreadsheet as 'CSV UTF-8'.")
-    elif data.startswith(codecs.BOM_UTF8):
-        text = data.decode("utf-8-sig", "surrogateescape")
-    else:
-        try:
-            text = data.decode("utf-8")
-        except UnicodeDecodeError:
-            text = _decode_windows_1252(data, path)
+    try:
+        text = data.decode(encoding, errors)
+    except UnicodeDecodeError as error:
+        line = data.count(b"\n", 0, error.start) + 1
+        raise EncodingError(
+            f"'{path}', line {line}: the text is neither UTF-8 nor UTF-16. Save it as UTF-8 "
+            "('CSV UTF-8' in Excel)."
+        ) from None
     return text.lstrip("\ufeff").removesuffix("\x1a")  # Ctrl-Z ends files joined by `copy`
 
 
-def _decode_windows_1252(data: bytes, path: str | os.PathLike[str]) -> str:
-    text = data.decode("cp1252", "replace")
-    runs = re.finditer(r"[^\x00-\x7f]+", text)  # much faster than searching all of the text
-    suspects = (_MOJIBAKE.search(text, run.start(), run.end() + 1) for run in runs)
-    if match := next(filter(None, suspects), None):
-        line = text.count("\n", 0, match.start()) + 1
-        column = match.start() - text.rfind("\n", 0, match.start())
-        raise EncodingError(
-            f"'{path}', line {line}, character {column}: the text is neither UTF-8 nor Western "
-            "Windows-1252, and its encoding is not stated. Save it as UTF-8 ('CSV UTF-8' in Excel)."
-        )
-    message = "'{path}' is not UTF-8; read as Windows-1252. If names look wrong, save it as UTF-8."
-    warn(Finding("text_not_utf8", message, path=path), stacklevel=2)
-    return text
+def _find_codec(start: bytes) -> tuple[str, str]:
+    """Return the encoding of a file that begins so, and its error handler; see `mark_raw_names`."""
+    encoding = json.detect_encoding(start)
+    return encoding, "surrogateescape" if encoding == "utf-8-sig" else "strict"
+
+
+def mark_raw_names(names: Iterable[str]) -> str:
+    """Return what a table of file names must begin with: a byte order mark if one is not UTF-8.
+
+    Such a name is written byte for byte, and is read back so only after that mark. Without it, the
+    table would look like one in a Windows code page.
+    """
+    has_raw_bytes = any(re.search("[\udc80-\udcff]", portable_name(name)) for name in names)
+    return "\ufeff" if has_raw_bytes else ""
 
 
 def native_name(name: str) -> str:

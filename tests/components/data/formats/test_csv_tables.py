@@ -1,6 +1,5 @@
 """Keypoint tables: every layout, as pandas and spreadsheets save it."""
 
-import contextlib
 import csv
 import io
 import os
@@ -16,8 +15,9 @@ from components.data.formats.csv_tables import (
     read_table,
     unescape_cell,
     write_csv,
+    write_tidy_csv,
 )
-from components.data.formats.deeplabcut import from_columns
+from components.data.formats.deeplabcut import from_columns, write_deeplabcut_csv
 from components.data.formats.labels import make_labels
 
 NOSE_TAIL = [[[1.5, 2.25], [np.nan] * 2], [[3, 4], [5.125, 6]]]  # nose, tail of two images
@@ -195,13 +195,11 @@ def test_random_tables_saved_by_pandas_and_spreadsheets(tmp_path, layout):
             rows = [row[: 1 + max(j for j, cell in enumerate(row) if cell)] for row in rows]
         if rng.random() < 0.5:
             rows = [["Labels, day 1; by Ann"], [], *rows[:-1], ["", ""], rows[-1], []]
-        encoding = rng.choice(["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32", "cp1252"])
+        encoding = rng.choice(["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-16-le"])
         with (tmp_path / "a.csv").open("w", encoding=encoding, newline="") as file:
             newline = rng.choice(["\n", "\r\n", "\r"])
             csv.writer(file, delimiter=separator, lineterminator=newline).writerows(rows)
-        guessed = encoding == "cp1252" and "Rücken" in names
-        with pytest.warns(match="Windows-1252") if guessed else contextlib.nullcontext():
-            labels = read_table(tmp_path / "a.csv")
+        labels = read_table(tmp_path / "a.csv")
         assert (sorted(labels.files), sorted(labels.names)) == (files, sorted(names)), seed
         order = np.ix_([*map(labels.files.index, files)], [*map(labels.names.index, names)])
         actual = np.where(labels.visible[..., None], labels.xy, np.nan)[order]
@@ -216,18 +214,52 @@ def test_random_tables_saved_by_pandas_and_spreadsheets(tmp_path, layout):
         ("鼻", "cp932"),
         ("łapa", "cp1250"),
         ("Rücken", "mac-roman"),
+        ("muñeca", "cp1252"),
     ],
 )
 def test_other_code_pages_are_refused(tmp_path, name, encoding):
     (tmp_path / "a.csv").write_bytes(f"file,{name}_x,{name}_y\r\na.png,1,2\r\n".encode(encoding))
-    with pytest.raises(ValueError, match=r"line 1, character \d+: .* Save it as UTF-8"):
+    with pytest.raises(ValueError, match=r"line 1: .* Save it as UTF-8"):
         read_table(tmp_path / "a.csv")
 
 
-def test_file_names_as_bytes_from_version_0_2(tmp_path):
-    (tmp_path / "a.csv").write_bytes(b"file,a_x,a_y\r\na\xff/\xc3\xa9.png,1.0,2.0\r\n")
+RAW_NAME = b"a\xff/\xc3\xa9.png"
+
+
+@pytest.mark.parametrize(
+    ("table", "is_result"),
+    [
+        (b"file,a_x,a_y\r\n%s,1.0,2.0\r\n", True),
+        (b"file,time,individual,keypoint,x,y,score\r\n%s,NaN,1,a,1.000,2.000,0.5\r\n", True),
+        (b"scorer,annotated,annotated\nbodyparts,a,a\ncoords,x,y\n%s,1.00,2.00\n", False),
+    ],
+)
+def test_stored_tables_whose_file_names_are_unmarked_bytes(tmp_path, table, is_result):
+    (tmp_path / "a.csv").write_bytes(table % RAW_NAME)
     with pytest.warns(match="byte for byte"):
-        assert read_table(tmp_path / "a.csv").files == (os.fsdecode(b"a\xff/\xc3\xa9.png"),)
+        labels = read_table(tmp_path / "a.csv", is_result)
+    assert (labels.files, labels.xy.tolist()) == ((os.fsdecode(RAW_NAME),), [[[1, 2]]])
+
+
+@pytest.mark.parametrize(
+    ("table", "is_result"),
+    [("file,a_x,a_y\r\nü.png,1.0,2.0\r\n", False), ("file,ü_x,ü_y\r\na.png,1.0,2.0\r\n", True)],
+)
+def test_a_code_page_is_not_taken_for_such_a_table(tmp_path, table, is_result):
+    (tmp_path / "a.csv").write_bytes(table.encode("cp1252"))
+    with pytest.raises(ValueError, match="Save it as UTF-8"):
+        read_table(tmp_path / "a.csv", is_result)
+
+
+def test_file_names_that_are_not_utf8_survive_writing(tmp_path):
+    (tmp_path / "a.csv").write_bytes(b"\xef\xbb\xbffile,a_x,a_y\n%s,1,2\n" % RAW_NAME)
+    labels = read_table(tmp_path / "a.csv")
+    write_csv(tmp_path / "wide.csv", labels)
+    write_tidy_csv(tmp_path / "tidy.csv", labels)
+    with (tmp_path / "points.csv").open("w", encoding="utf-8", errors="surrogateescape") as file:
+        write_deeplabcut_csv(file, labels, "ann", numbered=False)
+    for name in ("wide.csv", "tidy.csv", "points.csv"):
+        assert read_table(tmp_path / name).files == (os.fsdecode(RAW_NAME),)
 
 
 @pytest.mark.parametrize("row", ['a,"1,234.5",2', 'a,"1.234,5",2', "a,1\xa0234.5,2.0"])
