@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -62,15 +63,15 @@ def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] 
 def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
     """Return a file of a Hub repository, from the Hub client's cache or by downloading it once.
 
-    A download is announced with its size. While the Hub is busy or limits the request rate, the
-    requests are repeated.
+    A download is announced with its size. The requests are repeated after a lost connection, and
+    while the Hub is busy or limits their rate.
 
     Raises:
         MissingWeightsError: the file is not cached, and the Hub is unreachable or does not have it.
     """
     import huggingface_hub as hub
 
-    from registry.io.hub_retries import with_retries
+    from registry.io.hub_retries import with_reconnects
 
     try:
         cached = hub.try_to_load_from_cache(repo_id, filename, revision=revision)
@@ -78,10 +79,10 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
             return Path(cached)
         url = hub.hf_hub_url(repo_id, filename, revision=revision)
         # asked first, because the download retries an unreachable host for minutes
-        metadata = with_retries(lambda: call_with_timeout(lambda: hub.get_hf_file_metadata(url)))
-        size = metadata.size or 0
+        get_metadata = partial(hub.get_hf_file_metadata, url)
+        size = with_reconnects(lambda: call_with_timeout(get_metadata)).size or 0
         write_line(f"downloading {filename} of {repo_id} ({size / 1e6:.0f} MB), once")
-        return Path(with_retries(lambda: hub.hf_hub_download(repo_id, filename, revision=revision)))
+        return Path(hub.hf_hub_download(repo_id, filename, revision=revision))
     except MemoryError:
         raise
     except Exception as error:  # of the client's HTTP library, its offline mode, or the disk
@@ -113,7 +114,7 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
     def progress() -> object:
         with suppress(FileNotFoundError):  # renamed meanwhile
             if not file.is_file():
-                return sum(partial.stat().st_size for partial in partial_files())
+                return sum(each.stat().st_size for each in partial_files())
         return object()  # downloaded: reading the file may take any time
 
     try:
@@ -135,9 +136,9 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
                 f"{argument}=."
             ) from error
         if isinstance(error, TimeoutError):
-            for partial in partial_files():
+            for unfinished in partial_files():
                 with suppress(OSError):
-                    partial.unlink()
+                    unfinished.unlink()
         raise MissingWeightsError(
             f"cannot download {name} weights from {weights.url}: {error}. Download that file "
             f"elsewhere and pass its path as {argument}=."

@@ -1,4 +1,9 @@
-"""Repeat calls of ``huggingface_hub`` while the Hub is busy or limits the request rate."""
+"""Repeat those calls of ``huggingface_hub`` that it does not repeat itself.
+
+The client retries the download of a file, which is therefore left to it. It does not retry the
+requests that describe, create or tag a repository, nor a commit. Its ``retry_on_errors`` for the
+size of a file waits minutes for a host that does not answer.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +24,9 @@ T = TypeVar("T")
 # The statuses that the client retries in its own downloads, and its waits in seconds.
 TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
 BACKOFF_S = (1, 2, 4, 8, 8)
+RECONNECT_S = (1, 2)  # few, since a machine without a network waits them out too
+# By name, since the client's HTTP library is httpx or httpx2. A timeout has taken long enough.
+CONNECTION_ERRORS = {"NetworkError", "RemoteProtocolError"}
 MAX_WAIT_S = 600  # the Hub's rate limits have windows of five minutes
 
 
@@ -53,6 +61,18 @@ def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT_STA
         )
         time.sleep(wait)
     return call()
+
+
+def with_reconnects(call: Callable[[], T]) -> T:
+    """Call `with_retries`, and again if the connection fails or drops; for calls that only read."""
+    for wait in RECONNECT_S:
+        try:
+            return with_retries(call)
+        except Exception as error:
+            if CONNECTION_ERRORS.isdisjoint(cls.__name__ for cls in type(root_cause(error)).mro()):
+                raise
+        time.sleep(wait)
+    return with_retries(call)
 
 
 def requested_wait(error: BaseException) -> int | None:

@@ -11,7 +11,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 
-from registry.io.hub_retries import with_retries
+from registry.io.hub_retries import with_reconnects
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, NotCachedError, ZooError
 from zoo.hub import cache, lookup
@@ -80,7 +80,7 @@ def _download(reference: BackboneReference, access: Access, needs: str, force: b
     # asked first: the download retries an unreachable host for minutes, and the announced size
     # comes from the package
     with translate_hub_errors(repo_id, commit, token):
-        size = with_retries(
+        size = with_reconnects(
             partial(hf.get_hf_file_metadata, url, token=token, timeout=lookup.TIMEOUT_S)
         ).size
     if size != reference.size:
@@ -102,7 +102,7 @@ def _download(reference: BackboneReference, access: Access, needs: str, force: b
         translate_hub_errors(repo_id, commit, token, max_bytes=max(2 * MAX_RESPONSE_BYTES, size)),
         progress_bars(access.progress),
     ):
-        return Path(str(with_retries(download)))
+        return Path(str(download()))
 
 
 def _find_problem(file: Path, reference: BackboneReference) -> str | None:

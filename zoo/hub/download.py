@@ -15,7 +15,7 @@ from pathlib import Path
 import huggingface_hub as hf
 from huggingface_hub import constants
 
-from registry.io.hub_retries import http_status, with_retries
+from registry.io.hub_retries import with_reconnects
 from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError, IntegrityError, ZooError
 from zoo.hub import cache, lookup
@@ -73,22 +73,17 @@ def _download_commit(repo_id: str, commit: str, access: Access, weights: bool) -
         allow_patterns=[path for path in FILE_PATTERNS if weights or path != cache.WEIGHTS_FILE],
         force_download=access.force,
     )
-    attempts = 3  # older clients do not recover from a lost connection on their own
-    while True:
-        try:
-            with (
-                translate_hub_errors(repo_id, commit, access.token, max_bytes=max_bytes),
-                progress_bars(access.progress),
-            ):
-                return Path(str(with_retries(download)))
-        except HubUnreachableError as error:
-            attempts -= 1
-            connection_lost = error.__cause__ is not None and http_status(error.__cause__) is None
-            if not attempts or not connection_lost:
-                raise HubUnreachableError(
-                    f"Cannot fetch {repo_id} at {commit[:8]}: {error} Try again later; "
-                    "complete files are kept."
-                ) from error.__cause__
+    try:
+        with (
+            translate_hub_errors(repo_id, commit, access.token, max_bytes=max_bytes),
+            progress_bars(access.progress),
+        ):
+            return Path(str(with_reconnects(download)))
+    except HubUnreachableError as error:
+        raise HubUnreachableError(
+            f"Cannot fetch {repo_id} at {commit[:8]}: {error} Try again later; "
+            "complete files are kept."
+        ) from error.__cause__
 
 
 def _record_revision(repo_id: str, commit: str, access: Access, weights: bool) -> None:

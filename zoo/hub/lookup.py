@@ -9,7 +9,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import utils as hf_utils
 
-from registry.io.hub_retries import with_retries
+from registry.io.hub_retries import with_reconnects, with_retries
 from zoo import errors
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access
@@ -56,7 +56,7 @@ def resolve_commit(repo_id: str, access: Access) -> str:
 
 def get_repo_info(repo_id: str, revision: str | None, token: str | None) -> hf.ModelInfo:
     """Return the Hub's description of a revision, with retries; errors are the client's."""
-    return with_retries(
+    return with_reconnects(
         lambda: hf.model_info(repo_id, revision=revision, timeout=TIMEOUT_S, token=token)
     )
 
@@ -109,7 +109,7 @@ def read_remote_file(repo_id: str, commit: str, path: str, token: str | None = N
         return bytes(response.content)
 
     with translate_hub_errors(repo_id, commit, token):
-        return with_retries(read)
+        return with_reconnects(read)
 
 
 def remote_backbones(repo_id: str, commit: str, token: str | None = None) -> dict[str, int]:

@@ -45,6 +45,13 @@ def test_a_lasting_refusal_ends_with_the_way_to_fetch_the_file_elsewhere(hub, wa
     assert waits == [1, 2, 4, 8, 8]
 
 
+def test_a_dropped_connection_does_not_cost_the_file(hub, waits):
+    commit = hub.commit(REPO, {FILE: b"weights"})
+    hub.fault("HEAD .*/resolve/", times=2, raw=b"")
+    assert hub_file(REPO, commit, FILE).read_bytes() == b"weights"
+    assert waits == [1, 2]
+
+
 def test_a_file_that_does_not_exist_is_asked_for_once(hub, waits):
     with pytest.raises(MissingWeightsError):
         hub_file(REPO, hub.commit(REPO, {}), FILE)
