@@ -8,7 +8,8 @@ from threading import Thread
 class Handler(BaseHTTPRequestHandler):
     """Answers from ``server.files``: path -> content, or content and the length to state.
 
-    A number is the status of an error, and a list has the answers to successive requests.
+    A number is the status of an error, a text the Retry-After of a status 503, and a list has the
+    answers to successive requests.
     """
 
     def do_GET(self):
@@ -21,6 +22,11 @@ class Handler(BaseHTTPRequestHandler):
         answer = self.server.files.get(self.path.removeprefix("/storage/").partition("?")[0])
         if isinstance(answer, list):
             answer = answer.pop(0)
+        if isinstance(answer, str):
+            self.send_response(503)
+            self.send_header("Retry-After", answer)
+            self.end_headers()
+            return
         if answer is None or isinstance(answer, int):
             self.send_error(answer or 404)
             return

@@ -1,10 +1,18 @@
-"""Downloading a file over HTTP, whole or not at all."""
+"""Downloading a file over HTTP, whole or not at all.
+
+Datasets have many gigabytes, so a cut download must continue, and only with the same version of
+the file. pooch starts again from the first byte, and urllib3's ``Retry`` ends where the body of a
+streamed answer begins.
+"""
 
 from __future__ import annotations
 
+import errno
 import re
+import socket
 import time
 import zlib
+from email.utils import mktime_tz, parsedate_tz
 from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
@@ -28,10 +36,16 @@ ZIP_MAGIC = b"PK\x03\x04"
 ZIP_ERRORS = (BadZipFile, EOFError, RuntimeError, ValueError, zlib.error)
 RETRY_SECONDS: tuple[float, ...] = (1, 4, 15)  # the pauses between attempts that get no further
 PASSING_STATUSES = (408, 429, 500, 502, 503, 504)  # the server is busy, or restarts
+MAX_PAUSE_SECONDS = 600  # that a server may ask for; then it is better to run the command later
+LOST_NETWORK = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTUNREACH, socket.EAI_AGAIN)
 
 
 class _PassingError(DownloadError):
-    """A failure that the next attempt may not have."""
+    """A failure that the next attempt may not have, after the pause that the server asks for."""
+
+    def __init__(self, message: str, pause: float = 0) -> None:
+        super().__init__(message)
+        self.pause = pause
 
 
 def is_url(location: str | Path) -> bool:
@@ -89,8 +103,9 @@ def _fetch_patiently(url: str, file: Path, max_bytes: int) -> None:
             if size > most_bytes:
                 pauses, most_bytes = iter(RETRY_SECONDS), size
             pause = next(pauses, None)
-            if pause is None:
+            if pause is None or error.pause > MAX_PAUSE_SECONDS:
                 raise
+            pause = max(pause, error.pause)
             reason = str(error).rpartition(". ")[0]  # without the advice
             write_line(f"{reason}; trying again in {pause:g} s")
             time.sleep(pause)
@@ -150,15 +165,25 @@ def _open(url: str, start: int = 0) -> Any:
             return _open(url)
         answer = f"the server answers {error.code} {error.reason}"
         if error.code in PASSING_STATUSES:
-            raise _PassingError(f"{answer}. Try again later.") from error
+            pause = _parse_retry_after(error.headers.get("Retry-After", ""))
+            answer += f" and asks to wait {pause} s" if pause else ""
+            raise _PassingError(f"{answer}. Try again later.", pause) from error
         raise DownloadError(f"{answer}. Check the address in a browser.") from error
     except (OSError, HTTPException, ValueError) as error:
         reason = getattr(error, "reason", error)
-        # not a wrong name or certificate, which waiting does not mend
-        kind = (
-            _PassingError if isinstance(reason, (ConnectionError, TimeoutError)) else DownloadError
-        )
+        # Waiting mends no wrong name or certificate, nor a network that has never been there.
+        is_lost = start and getattr(reason, "errno", None) in LOST_NETWORK
+        is_passing = is_lost or isinstance(reason, (ConnectionError, TimeoutError))
+        kind = _PassingError if is_passing else DownloadError
         raise kind(f"{reason}. Check the address and your connection.") from error
+
+
+def _parse_retry_after(header: str) -> int:
+    """Return the seconds that a header Retry-After asks for, as a number or a date; else 0."""
+    if header.isdecimal():
+        return int(header)
+    date = parsedate_tz(header)
+    return max(round(mktime_tz(date) - time.time()), 0) if date else 0
 
 
 def _receive(response: Any, file: Path, size: int, max_bytes: int) -> None:

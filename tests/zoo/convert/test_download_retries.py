@@ -1,7 +1,10 @@
 """A download outlasts a busy server and cut connections, and gives up on other faults at once."""
 
+import errno
+import socket
 from importlib import import_module
 from types import SimpleNamespace
+from urllib.error import URLError
 
 import pytest
 
@@ -25,7 +28,8 @@ def server(monkeypatch):
     with serve_files() as server:
         server.pauses = []
         monkeypatch.setattr(downloading, "RETRY_SECONDS", PAUSES)
-        monkeypatch.setattr(downloading, "time", SimpleNamespace(sleep=server.pauses.append))
+        clock = SimpleNamespace(sleep=server.pauses.append, time=lambda: 0)
+        monkeypatch.setattr(downloading, "time", clock)
         yield server
 
 
@@ -38,6 +42,34 @@ def test_a_busy_server_and_a_cut_are_retried(server, tmp_path, capsys):
     assert download(server, tmp_path, [503, 429, cut(100), CONTENT]) == CONTENT
     assert (server.starts, server.pauses) == ([0, 100], [1, 4, 1])
     assert "503 Service Unavailable; trying again in 1 s" in capsys.readouterr().err
+
+
+def test_the_pause_that_the_server_asks_for_is_made_unless_it_is_too_long(server, tmp_path):
+    answers = ["60", "Thu, 01 Jan 1970 00:01:30 GMT", "soon", CONTENT]
+    assert download(server, tmp_path, answers) == CONTENT
+    (tmp_path / "a").unlink()
+    with pytest.raises(DownloadError, match="asks to wait 3600 s"):
+        download(server, tmp_path, "3600")
+    assert server.pauses == [60, 90, 15]
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [OSError(errno.ENETUNREACH, "no network"), socket.gaierror(socket.EAI_AGAIN, "no network")],
+)
+def test_a_lost_network_is_waited_for_once_bytes_have_come(server, tmp_path, monkeypatch, reason):
+    is_up = iter([False, True, False, False, True])
+
+    def open_url(*args, real=downloading.urlopen, **kwargs):
+        if next(is_up):
+            return real(*args, **kwargs)
+        raise URLError(reason)
+
+    monkeypatch.setattr(downloading, "urlopen", open_url)
+    with pytest.raises(DownloadError, match="no network"):
+        download(server, tmp_path, CONTENT)
+    assert download(server, tmp_path, [cut(100), CONTENT]) == CONTENT
+    assert (server.starts, server.pauses) == ([0, 100], [1, 4, 15])
 
 
 def test_cuts_are_retried_for_as_long_as_the_file_grows(server, tmp_path):
