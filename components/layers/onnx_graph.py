@@ -6,10 +6,6 @@ saves on several minutes of video.
 
 from __future__ import annotations
 
-import sys
-from functools import cache
-from importlib.machinery import PathFinder
-from importlib.util import find_spec, module_from_spec
 from typing import Any
 
 import numpy as np
@@ -24,24 +20,21 @@ NEAREST = {"coordinate_transformation_mode": "asymmetric", "nearest_mode": "floo
 
 def to_onnx(network: RecordedNetwork) -> bytes:
     """Return an ONNX model that takes `INPUT` of any batch size, height and width."""
-    schema = _load_schema()
-    model = schema.ModelProto(ir_version=IR_VERSION, opset_import=[{"version": OPSET}])
-    graph, float32 = model.graph, schema.TensorProto.FLOAT
-    graph.name = "network"
+    from onnx import TensorProto, helper, numpy_helper  # an optional dependency
+
+    constants: list[Any] = []
+    nodes: list[Any] = []
+    results = [INPUT]
 
     def constant(values: Any) -> str:
-        name, array = f"constant_{len(graph.initializer)}", np.asarray(values, "<f4")
-        graph.initializer.add(
-            name=name, data_type=float32, dims=array.shape, raw_data=array.tobytes()
-        )
+        name = f"constant_{len(constants)}"
+        constants.append(numpy_helper.from_array(np.asarray(values, np.float32), name))
         return name
 
     def maps(name: str) -> Any:
-        sizes = [{"dim_param": f"{name}_{axis}"} for axis in "BCHW"]
-        tensor = {"elem_type": float32, "shape": {"dim": sizes}}
-        return schema.ValueInfoProto(name=name, type={"tensor_type": tensor})
+        sizes = [f"{name}_{axis}" for axis in "BCHW"]
+        return helper.make_tensor_value_info(name, TensorProto.FLOAT, sizes)
 
-    results = [INPUT]
     for operation in network.operations:
         inputs = [
             results[each] if isinstance(each, int) else constant(each.numpy())
@@ -49,34 +42,23 @@ def to_onnx(network: RecordedNetwork) -> bytes:
         ]
         if factor := operation.options.get("scale_factor"):
             inputs += ["", constant([1, 1, factor, factor])]
-        results.append(f"node_{len(graph.node)}")
-        node = graph.node.add(op_type=operation.name, input=inputs, output=results[-1:])
-        _add_attributes(node, operation)
-    graph.input.append(maps(INPUT))
-    graph.output.extend(maps(results[each]) for each in network.outputs)
+        results.append(f"node_{len(nodes)}")
+        attributes = _get_attributes(operation)
+        nodes.append(helper.make_node(operation.name, inputs, results[-1:], **attributes))
+    outputs = [maps(results[each]) for each in network.outputs]
+    graph = helper.make_graph(nodes, "network", [maps(INPUT)], outputs, constants)
+    opset = helper.make_opsetid("", OPSET)
+    model = helper.make_model(graph, ir_version=IR_VERSION, opset_imports=[opset])
     return bytes(model.SerializeToString())
 
 
-def _add_attributes(node: Any, operation: Operation) -> None:
+def _get_attributes(operation: Operation) -> dict[str, Any]:
     options = operation.options
-    if operation.name == "Resize":
-        for name, value in NEAREST.items():
-            node.attribute.add(name=name, type="STRING", s=value.encode())
-    elif operation.name == "Conv":
-        node.attribute.add(name="strides", type="INTS", ints=as_pair(options["stride"]))
-        node.attribute.add(name="pads", type="INTS", ints=2 * as_pair(options["padding"]))
-        node.attribute.add(name="dilations", type="INTS", ints=as_pair(options["dilation"]))
-        node.attribute.add(name="group", type="INT", i=options["groups"])
-
-
-@cache
-def _load_schema() -> Any:
-    """Return onnx's protobuf classes, without the rest of it, which takes a second to import."""
-    if loaded := sys.modules.get("onnx.onnx_ml_pb2"):
-        return loaded
-    package = find_spec("onnx")
-    spec = package and PathFinder.find_spec("onnx_ml_pb2", package.submodule_search_locations)
-    if spec is None or spec.loader is None:
-        raise ImportError("this version of onnx has no onnx_ml_pb2.")
-    spec.loader.exec_module(schema := module_from_spec(spec))
-    return schema
+    if operation.name != "Conv":
+        return NEAREST if operation.name == "Resize" else {}
+    return {
+        "strides": as_pair(options["stride"]),
+        "pads": 2 * as_pair(options["padding"]),
+        "dilations": as_pair(options["dilation"]),
+        "group": options["groups"],
+    }
