@@ -104,14 +104,14 @@ def notice(text: str, *, passing: bool = False) -> None:
 
 def format_table(rows: Sequence[Sequence[str]], *, indent: int = 0, cut: bool = True) -> list[str]:
     """Return aligned lines, cut to the width of a terminal unless ``cut`` is false."""
-    if not rows:
-        return []
+    from rich.cells import cell_len, set_cell_size  # a Chinese character takes two columns
+
     cells = [["".join(c if c.isprintable() else " " for c in cell) for cell in r] for r in rows]
-    widths = [max(map(len, column)) for column in zip(*cells)]
-    lines = ["  ".join(c.ljust(w) for c, w in zip(row, widths)).rstrip() for row in cells]
-    if not cut or sys.stdout is None or not sys.stdout.isatty():
-        return lines
-    return [line[: max(shutil.get_terminal_size().columns - indent, 1)] for line in lines]
+    widths = [max(map(cell_len, column)) for column in zip(*cells)]
+    lines = ["  ".join(map(set_cell_size, row, widths)) for row in cells]
+    if cut and (columns := terminal_width()):
+        lines = [set_cell_size(line, max(columns - indent, 1)) for line in lines]
+    return [line.rstrip() for line in lines]
 
 
 def terminal_width() -> int | None:

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.cases import for_each
 from zoo._compat.command_line import translate_words
-from zoo.cli import main
+from zoo.cli import main, output
 from zoo.cli.app import COMMAND_NAMES, _module, _parsed
 from zoo.errors import NoWeightsError
 
@@ -33,6 +33,13 @@ def test_every_argument_has_a_help_text(command):
 def test_former_names_are_aliases(old, new):
     translated, current = _parsed(translate_words(old.split())), _parsed(new.split())
     assert {**translated, "run": None} == {**current, "run": None}
+
+
+def test_tables_are_aligned_and_cut_by_the_columns_of_a_terminal(monkeypatch):
+    rows = [("左耳", "1"), ("nose", "20"), ("e\u0301", "3")]
+    assert output.format_table(rows) == ["左耳  1", "nose  20", "e\u0301     3"]
+    monkeypatch.setattr(output, "terminal_width", lambda: 3)
+    assert output.format_table(rows, indent=1) == ["左", "no", "e\u0301"]
 
 
 def test_the_ways_to_get_weights_are_separate_lines(monkeypatch, capsys):
