@@ -1,4 +1,8 @@
-"""Atomic writes: readers see either the old file or the complete new one."""
+"""Atomic writes: readers see either the old file or the complete new one.
+
+``os.replace`` alone would leave the temporary file of a terminated command, with no way to tell it
+from that of a running one, and most libraries that write hide that the disk is full.
+"""
 
 from __future__ import annotations
 
@@ -182,7 +186,7 @@ def find_stale_files(
         )
         for file in candidates:
             lock_file = _lock_file_for(file)
-            if not os.path.exists(lock_file):  # earlier releases locked the file itself
+            if not os.path.exists(lock_file):  # it is a lock file, or has lost its own
                 if locks.is_stale(file, remove=remove):
                     stale.append(file)
             elif locks.is_stale(lock_file):

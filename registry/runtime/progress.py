@@ -1,4 +1,8 @@
-"""The project's progress bar, and lines that do not disturb it; both on stderr."""
+"""The project's progress bar, and lines that do not disturb it; both on stderr.
+
+tqdm draws the bar. By itself it would fill a job's log with carriage returns, and stand still
+during a long step.
+"""
 
 from __future__ import annotations
 

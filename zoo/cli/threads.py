@@ -5,6 +5,7 @@ program takes the core of one of them, the others spin in vain, and a step can t
 as long as with one thread.
 
 Nothing here imports `registry`, with which NumPy would start its threads before they are counted.
+That is why the quota of a cgroup is read here as well as in `registry.runtime.workers`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Strict JSON for untrusted files: bounded reading, parsing, schema validation and writing."""
+"""Strict JSON for untrusted files: bounded reading, parsing, schema validation and writing.
+
+Not pydantic, whose import and schemas would treble the time of ``zoo.list()``, and whose parser
+keeps the last of two equal keys.
+"""
 
 from __future__ import annotations
 
