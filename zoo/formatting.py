@@ -34,6 +34,8 @@ def to_json(value: Any) -> Any:
         }
     if hasattr(value, "_asdict"):
         return to_json(value._asdict())
+    if hasattr(value, "tolist"):  # of NumPy, which is not imported here
+        return to_json(value.tolist())
     if isinstance(value, Mapping):
         return {str(key): to_json(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):

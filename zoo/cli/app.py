@@ -24,7 +24,6 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from zoo._compat.command_line import add_retired_flags, former_document, translate_words
 from zoo.cli.output import BROKEN_PIPE, INTERRUPTED, CommandResult, UsageError, notice
 from zoo.cli.parser import Parser, ParserExit
 from zoo.cli.threads import configure_threads
@@ -32,7 +31,6 @@ from zoo.errors import (
     FAILED,
     OK,
     USAGE,
-    FormerNameWarning,
     NoWeightsError,
     ZooError,
     escape_control_characters,
@@ -165,14 +163,12 @@ def _handle_signals() -> Iterator[list[int]]:
             atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)
 
 
-def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
+def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
     """Run one command and return its exit status; ``received`` collects the signals."""
-    args, json_file = translate_words(words), None
+    json_file = None
     try:
         with warnings.catch_warnings(), contextlib.ExitStack() as stack:
             warnings.showwarning = _show_warning
-            # warns of an old name; by default Python hides DeprecationWarning from users
-            warnings.simplefilter("default", FormerNameWarning)
             options = _parsed(args)
             if args[0] not in COMMANDS_WITHOUT_THREADS:
                 stack.enter_context(configure_threads())
@@ -225,8 +221,7 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
         result = _report_error(known, str(known), FAILED)
     notice("", passing=True)  # clear the progress line
     text = "\n".join(map(escape_control_characters, result.lines))
-    content = former_document(words[0], result.document) if words else result.document
-    document = json.dumps(to_json(content), indent=2, allow_nan=False)
+    document = json.dumps(to_json(result.document), indent=2, allow_nan=False)
     if result.document is None:
         pass  # no JSON output
     elif isinstance(json_file, str):
@@ -336,10 +331,9 @@ def _parsed(args: Sequence[str]) -> dict[str, Any]:
             "--json", action="store_true", help="print the result as one JSON document"
         )
         module.arguments(parser)
-        run = add_retired_flags(args[0], parser, module.run)
         has_subcommands = parser._subparsers is not None  # argparse cannot mix options with these
         parse = parser.parse_args if has_subcommands else parser.parse_intermixed_args
-        return {**vars(parse(args[1:])), "run": run}
+        return {**vars(parse(args[1:])), "run": module.run}
     from zoo.package.schema import LIBRARY_VERSION
 
     lines = [INTRODUCTION]

@@ -60,10 +60,7 @@ class Parser(argparse.ArgumentParser):
             is_option = name.startswith("--") or (name[:1] == "-" and name[1:3].isalpha())
             short = name[:2] in actions and not name.startswith("--")  # -j4
             if is_option and not short and name not in actions and " " not in name:
-                visible = [
-                    flag for flag, action in actions.items() if action.help != argparse.SUPPRESS
-                ]
-                self.error(f"there is no option {name}.{suggest(name, visible)}")
+                self.error(f"there is no option {name}.{suggest(name, actions)}")
         return [part for pair in pairwise(["", *tokens]) for part in self._split_box(*pair)]
 
     def _split_box(self, previous: str, token: str) -> list[str]:

@@ -46,7 +46,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(name: str | None = None, config: str | None = None) -> CommandResult:
     """Run the command; without a config, it imports no component."""
-    from registry._compat.configs import component_name
     from registry.errors import did_you_mean
     from registry.roles import ROLES
 
@@ -56,7 +55,6 @@ def run(name: str | None = None, config: str | None = None) -> CommandResult:
         return _list_roles()
     if name in ROLES:
         return _list_components(name)
-    name = component_name(name)
     role = name.partition("/")[0]
     if role in ROLES and name in ROLES[role].names():
         return _describe_component(name)

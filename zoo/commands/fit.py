@@ -21,8 +21,8 @@ each core or visible GPU, up to four cores; --device cuda:N uses one GPU.
 
 For training, images are rotated in any direction unless the labels show an
 upright subject; --cfg-options rotation=180, or 15, overrides this. The configs
-named_student and named_ensemble list the models' parts. Replace one in a copy
-of such a file (--config). Most options, such as model.prior=none, are the
+named_student and named_ensemble_v2 list the models' parts. Replace one in a
+copy of such a file (--config). Most options, such as model.prior=none, are the
 ensemble's and select it, unless you also give --config named_student.
 """
 
@@ -47,11 +47,6 @@ if TYPE_CHECKING:
     from zoo.fewshot.evaluation.report import FitResult
 
 MAX_LISTED_SUSPECTS = 5
-ADDED_FIELDS = (
-    *("held_out", "has_detector", "suspect_labels", "num_held_out", "num_missed"),
-    *("crops_per_second", "learning_curve", "error_with_twice_the_labels", "limited_by"),
-    *("tests_from_scratch", "next_frame", "exchanged_keypoints"),
-)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -115,7 +110,6 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.data.out_of_distribution import predict_command
     from registry.training.runner import Interrupted
-    from zoo._compat.fit_outputs import released_fields
     from zoo.fewshot.fit import fit
 
     try:
@@ -149,8 +143,7 @@ def run(
         *_advise(result, out),
         f"next: {predict_command(result.folder, statistics)}",
     ]
-    added = {key: getattr(result, key) for key in ADDED_FIELDS}
-    return CommandResult({**released_fields(result), **added}, lines)
+    return CommandResult(result, lines)
 
 
 def _describe_untested(result: FitResult) -> list[str]:

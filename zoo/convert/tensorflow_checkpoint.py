@@ -19,7 +19,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.binary.encodings import masked_crc32c, read_varint
-from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError
 
 TABLE_MAGIC = 0xDB4775248B80FB57
@@ -34,7 +33,6 @@ DTYPE, SHAPE, SHARD_ID, OFFSET, SIZE, CHECKSUM, SLICES = range(1, 8)
 Fields = dict[int, list[int | bytes]]  # field number -> its values
 
 
-@accepts_old_names
 def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[np.float32]]:
     """Return the selected variables of a checkpoint, by name.
 

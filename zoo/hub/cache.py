@@ -165,8 +165,7 @@ def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str
     problems = []
     snapshots = _list_snapshots(cache_dir)
     for folder in sorted({repo.repo_path for repo, _ in snapshots}):
-        # .ref-* are temporary files of earlier releases of keypoint-zoo
-        for path in sorted([*folder.rglob("*.incomplete"), *folder.glob(".ref-*")]):
+        for path in sorted(folder.rglob("*.incomplete")):
             with contextlib.suppress(FileNotFoundError):  # its download has just finished
                 if time.time() - path.stat().st_mtime > STALE_DOWNLOAD_S:
                     problems.append((path, "left over from an interrupted download"))

@@ -25,7 +25,6 @@ from registry.errors import did_you_mean
 from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.io.atomic import atomic_write
-from registry.pickles import opens_old_pickles
 from registry.runtime.modules import unwrap_model
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
@@ -58,7 +57,6 @@ class ExportError(ZooError, ValueError):
     exit_code = INCOMPATIBLE
 
 
-@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class ExportResult:
     """An exported file."""

@@ -19,7 +19,7 @@ from zoo.package.schema import FORMAT_VERSION
 from zoo.package.strict_json import canonical_json, read_json
 
 # A writer's temporary folder. Groups: the destination's name, a process id (optional), the suffix.
-TEMPORARY_FOLDER_PATTERN = re.compile(r"\.(.+)\.(\d+-)?[0-9a-f]{8}\.(staging|old)")
+TEMPORARY_FOLDER_PATTERN = re.compile(r"\.(.+)\.([0-9a-f]{8})\.(staging|old)")
 
 
 def write_package(

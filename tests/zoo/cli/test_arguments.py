@@ -1,13 +1,10 @@
-"""Every argument is documented, and former command lines keep their meaning."""
+"""Every argument is documented, and what commands print is laid out right."""
 
 import argparse
 
-import pytest
-
 from tests.support.cases import for_each
-from zoo._compat.command_line import translate_words
 from zoo.cli import main, output
-from zoo.cli.app import COMMAND_NAMES, _module, _parsed
+from zoo.cli.app import COMMAND_NAMES, _module
 from zoo.errors import NoWeightsError
 
 
@@ -16,23 +13,6 @@ def test_every_argument_has_a_help_text(command):
     parser = argparse.ArgumentParser()
     _module(command).arguments(parser)
     assert [action.dest for action in parser._actions if not action.help] == []
-
-
-@pytest.mark.parametrize(
-    ("old", "new"),
-    [
-        ("name set", "fit set"),
-        ("check set", "check-data set"),
-        ("compare a --set x=1,2", "compare a --grid x=1,2"),
-        ("evaluate a --landmarks b --frames=c", "evaluate a --landmark-cache b --predictions c"),
-        ("publish a --picture b", "publish a --image b"),
-        ("predict a b --out c --sure 0.5", "predict a b --out c --min-score 0.5"),
-        ("prepare video a --set x=1", "prepare video a --set x=1"),
-    ],
-)
-def test_former_names_are_aliases(old, new):
-    translated, current = _parsed(translate_words(old.split())), _parsed(new.split())
-    assert {**translated, "run": None} == {**current, "run": None}
 
 
 def test_tables_are_aligned_and_cut_by_the_columns_of_a_terminal(monkeypatch):

@@ -284,7 +284,7 @@ def test_a_manifest_alone_makes_no_package(tmp_path):
 
 
 def test_what_was_set_aside_for_another_name_is_not_taken(tmp_path):
-    other = tmp_path / ".model-1.2.999999999-deadbeef.old"
+    other = tmp_path / ".model-1.2.deadbeef.old"
     write_package(other, content(1))
     with pytest.raises(UnknownEntryError):
         open_package(tmp_path / "model-1")
