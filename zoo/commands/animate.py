@@ -48,9 +48,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--out", required=True, metavar="FILE", type=Path, help=".mp4 or .gif")
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument(
-        "--relative", action="store_true", help="move like the driving frames (default)"
-    )
     mode.add_argument("--absolute", action="store_true", help="copy the driving poses")
     mode.add_argument(
         "--best-frame", action="store_true", help="relative to the frame closest to the image"
@@ -85,7 +82,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--precision", **PRECISION_OPTION)
 
 
-def run(relative: bool, device: str | None = None, **options: Any) -> CommandResult:
+def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from components.data.media.files import VIDEO_SUFFIXES, is_image

@@ -18,13 +18,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument(
-        "--format",
-        required=True,
-        choices=("onnx", "torch_export", "torchscript"),
-        help="file format; torchscript needs torch before 2.16",
+        "--format", required=True, choices=("onnx", "torch_export"), help="file format"
     )
     parser.add_argument(
-        "--out", required=True, metavar="FILE", help="the file to write: .onnx, .pt2 or .pt"
+        "--out", required=True, metavar="FILE", help="the file to write: .onnx or .pt2"
     )
     parser.add_argument(
         "--part",

@@ -51,17 +51,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--image", metavar="FILE", help="an image for the model card; it is downscaled"
     )
     parser.add_argument("--hardware", help="hardware it was trained on; default: from its log")
-    visibility = parser.add_mutually_exclusive_group()
-    visibility.add_argument(
-        "--private", action="store_true", default=None, help="create a private repository (default)"
-    )
-    visibility.add_argument(
-        "--public",
-        action="store_false",
-        dest="private",
-        default=None,
-        help="create a public repository",
-    )
+    text = "create a public repository instead of a private one"
+    parser.add_argument("--public", action="store_false", dest="private", default=None, help=text)
     parser.add_argument("--tag", help="tag the commit")
     parser.add_argument(
         "--dry-run", action="store_true", help="write the package, but send nothing"

@@ -26,7 +26,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "instead, publish every entry with weights to this Hub user or organisation"
     parser.add_argument("--all", dest="owner", metavar="OWNER", help=text)
     visibility = parser.add_mutually_exclusive_group()
-    text = "keep the repository private (default for a new one)"
+    text = "refuse an existing repository that is public; a new one is private anyway"
     visibility.add_argument("--private", action="store_true", default=None, help=text)
     text = "make the repository visible to everyone"
     visibility.add_argument(

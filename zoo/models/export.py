@@ -28,13 +28,12 @@ from registry.io.atomic import atomic_write
 from registry.runtime.modules import unwrap_model
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
-from zoo._compat.torchscript import read_torchscript, write_torchscript
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.package.writer import staging_folder
 
-Format = Literal["onnx", "torch_export", "torchscript"]
+Format = Literal["onnx", "torch_export"]
 Part = Literal["detector", "renderer"]
 Batch = tuple[Tensor, ...]  # the inputs of a part, or its outputs
 
@@ -117,9 +116,9 @@ def export(
 
     Args:
         model: a :class:`zoo.Model` or a plain pipeline, which is not changed; or a reference.
-        out: the file, ``.onnx``, ``.pt2`` or ``.pt``; replaced only if the new file passes.
+        out: the file, ``.onnx`` or ``.pt2``; replaced only if the new file passes.
         format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for current onnxscript),
-            ``torch_export``, or ``torchscript`` (torch before 2.16).
+            or ``torch_export``.
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them,
             and of a student also mask (B, 1, H, W) and presence (B,);
             ``renderer``: source, driving -> render.
@@ -330,7 +329,6 @@ def _get_backend(format: str, out: Path) -> tuple[Callable[..., None], Callable[
     backends: dict[str, Any] = {
         "onnx": (".onnx", _write_onnx, _read_onnx),
         "torch_export": (".pt2", _write_torch_export, lambda f: torch.export.load(f).module()),
-        "torchscript": (".pt", _write_torchscript, read_torchscript),
     }
     if format not in backends:
         raise ValueError(f"there is no format '{format}'.{did_you_mean(format, backends)}")
@@ -364,12 +362,6 @@ def _write_torch_export(
         _export_program(net, example)[0], buffer, extra_files={METADATA_KEY: description}
     )
     file.write_bytes(buffer.getvalue())
-
-
-def _write_torchscript(
-    net: Detector | Renderer, example: Batch, file: Path, description: str
-) -> None:
-    write_torchscript(net, example, file, {METADATA_KEY: description})
 
 
 def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, description: str) -> None:
