@@ -34,12 +34,12 @@ def to_json(value: Any) -> Any:
         }
     if hasattr(value, "_asdict"):
         return to_json(value._asdict())
-    if hasattr(value, "tolist"):  # of NumPy, which is not imported here
-        return to_json(value.tolist())
     if isinstance(value, Mapping):
         return {str(key): to_json(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [to_json(item) for item in value]
+    if hasattr(value, "tolist"):  # of NumPy, which is not imported here
+        return to_json(value.tolist())
     if isinstance(value, float):
         return value if math.isfinite(value) else None
     return value if value is None or isinstance(value, (str, int)) else str(value)

@@ -18,7 +18,7 @@ from zoo.package.writer import write_package
 BUNDLED = {entry.name: entry.folder for entry in zoo.list() if entry.weights == "bundled"}
 # the smallest, so that the test takes no longer as the zoo grows
 TRANSFERRED = sorted(BUNDLED, key=lambda n: (BUNDLED[n] / "model.safetensors").stat().st_size)[:1]
-TRANSFERRED.append("named-worm")  # made by fit, so it is not the pipeline of its config
+TRANSFERRED.append("named-rodent-v2")  # made by fit: not the pipeline of its config
 FIRST, SECOND, THIRD = "imm-bbc", "imm-celeba", "imm-puppets"  # entries without weights
 
 

@@ -60,7 +60,12 @@ SMALL = {
     "hourglass_puppets": {"width": 8, "model.encoder.depth": 1},
     "dve_puppets": {"num_landmarks": 8},
     "lorenz_puppets": {"width": 8},
-    "factorized_puppets_timm": {"width": 4},
+    "factorized_puppets+timm": {
+        "width": 4,
+        "model.encoder.encoder": dict(
+            type="encoders/timm_features", name="mobilenetv3_small_050", weights="random"
+        ),
+    },
     "i2v_puppets": {
         "width": 4,
         "motion_width": 4,
@@ -72,7 +77,8 @@ CONFIGS = ROOT / "configs"
 
 @cache
 def small(name):
-    cfg = load_config(CONFIGS / f"{name}.py", {"image_size": SIZE, **SMALL[name]})
+    config = name.partition("+")[0]
+    cfg = load_config(CONFIGS / f"{config}.py", {"image_size": SIZE, **SMALL[name]})
     torch.manual_seed(0)
     model = build_model(cfg, to_fill=True)
     inner = getattr(model, "image_pipeline", model).train()
@@ -134,7 +140,7 @@ def note(path):
             ("hourglass_puppets", "onnx", ("xy", "score")),
             ("dve_puppets", "torch_export", ("xy",)),
             ("lorenz_puppets", "torch_export", ("xy", "cov", "score")),
-            ("factorized_puppets_timm", "torch_export", ("xy", "cov", "score")),
+            ("factorized_puppets+timm", "torch_export", ("xy", "cov", "score")),
             ("i2v_puppets", "torch_export", ("xy", "cov", "score")),
         ],
         slow=["keypointgan_puppets", "imm_puppets"],
@@ -321,7 +327,7 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
         ("imm_puppets", {"layers.0": 32, "layers.5": 32, "layers.7": 16, "layers.24": 4}),
         ("lorenz_puppets", {"trunk.0": 16, "trunk.3": 16, "parts.0": 16}),
         (
-            "factorized_puppets_timm",
+            "factorized_puppets+timm",
             {"encoder.backbone[0]": 16, "encoder.backbone[4]": 1, "encoder.head": 16},
         ),
         ("i2v_puppets", {"encoder.net[0]": 16}),

@@ -45,26 +45,26 @@ def test_changed_line_endings_are_named(tmp_path):
 
 @pytest.mark.slow
 def test_an_edited_card_is_reported_and_rewritten_with_its_terms(tmp_path, monkeypatch, capsys):
-    files = folder_content(ROOT / "zoo/bundled/distilled-mouse")
+    files = folder_content(ROOT / "zoo/bundled/factorized-puppets")
     files["README.md"] = files["README.md"].replace(b"---\n", b"---\nextra_gated_prompt: Ask.\n", 1)
     with serve(tmp_path / "hub", xet=False) as hub:
         use_hub(monkeypatch, hub.url, tmp_path / "cache")
         monkeypatch.setattr("huggingface_hub.hf_api.api.endpoint", hub.url)
-        hub.commit("alice/mouse", files)
-        assert zoo.load("hf:alice/mouse").entry.name == "distilled-mouse"
-        assert main(["verify", "hf:alice/mouse", "--against", "hub"]) == 0
+        hub.commit("alice/puppets", files)
+        assert zoo.load("hf:alice/puppets").entry.name == "factorized-puppets"
+        assert main(["verify", "hf:alice/puppets", "--against", "hub"]) == 0
         assert "note: README.md was edited" in capsys.readouterr().out
-        copy = zoo.pull("hf:alice/mouse", dest=tmp_path / "copy").path
+        copy = zoo.pull("hf:alice/puppets", dest=tmp_path / "copy").path
     assert main(["card", str(copy), "--write"]) == 0
     assert ModelCard.load(copy / "README.md").data["extra_gated_prompt"] == "Ask."
-    zoo.save(zoo.load(copy), copy, name="mouse", license="mit", overwrite=True)
+    zoo.save(zoo.load(copy), copy, name="puppets", license="mit", overwrite=True)
     fields = ModelCard.load(copy / "README.md").data
     assert (fields["extra_gated_prompt"], fields["license"]) == ("Ask.", "mit")
 
 
 @pytest.mark.slow
 def test_a_card_is_written_in_a_clone_and_no_other_file_changes(tmp_path):
-    folder = shutil.copytree(ROOT / "zoo/bundled/distilled-mouse", tmp_path / "mouse")
+    folder = shutil.copytree(ROOT / "zoo/bundled/factorized-puppets", tmp_path / "puppets")
     (folder / ".gitattributes").write_text("* -text\n")
     clone = clone_as_on_windows(folder)
     card = clone / "README.md"
@@ -74,4 +74,4 @@ def test_a_card_is_written_in_a_clone_and_no_other_file_changes(tmp_path):
     status = subprocess.check_output(["git", "status", "--porcelain"], cwd=clone, text=True)
     assert status.splitlines() == [" M README.md", " M manifest.json"]
     (clone / ".gitattributes").unlink()  # without it, the card must match the manifest
-    assert open_package(clone).config["name"] == "distilled-mouse"
+    assert open_package(clone).config["name"] == "factorized-puppets"
