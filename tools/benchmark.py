@@ -1,16 +1,276 @@
 #!/usr/bin/env python
-"""Measure speed: ``tools/benchmark.py --rounds 7``.
+"""Measure speed side by side in one run.
 
-The same as ``keypoint-zoo benchmark``.
+Every variant runs once per round, so drift in the machine's speed affects all
+alike. Prints medians and ratios to the first variant of each group; only
+numbers of the same run are comparable. Suites: ops (the papers' special
+operations), train (steps of the published networks), infer (landmarks,
+animation, DINOv2), zoo (time to the first prediction), data (pairs of frames
+from sets, files, videos).
+
+`commands` is not part of `all`, and takes minutes. It times whole
+commands in fresh processes: prepare and predict on a video beside decoding
+alone, predict of one image, animate, steps of keypointgan_puppets, and the
+latency of zoo.LivePredictor. With --baseline, another checkout runs in turns
+with it, and with --peer another program.
+
+`serve CONFIG` trains a config step by step on request, so that
+another program can be timed alternately with it. It reads the lines info, time
+N, flops, peak, quit; and answers each with a line of JSON.
 """
 
+from __future__ import annotations
+
+import argparse
+import json
+import math
 import sys
+from collections.abc import Sequence
+from dataclasses import asdict
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from zoo.cli import main
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    CommandResult,
+    UsageError,
+    format_table,
+    notice,
+)
+from zoo.cli.parser import Parser
+from zoo.errors import OK, USAGE, ZooError
+from zoo.formatting import to_json
+
+if TYPE_CHECKING:
+    from tools.benchmarks.timing import Setup
+
+# the columns of each table of `benchmark.py commands`: key, heading, factor, format
+RATIOS = [("speedup", "speed-up", 1, "{:.2f} x"), ("processor_speedup", "in CPU", 1, "{:.2f} x")]
+COLUMNS: dict[str, Sequence[tuple[str, str, float, str]]] = {
+    "commands": [
+        ("frames_per_second", "frames/s", 1, "{:.0f}"),
+        ("frames_per_processor_second", "per CPU s", 1, "{:.0f}"),
+        ("seconds", "time", 1, "{:.1f} s"),
+        ("processor", "CPU time", 1, "{:.1f} s"),
+        ("mib", "memory", 1, "{:.0f} MiB"),
+        *RATIOS,
+    ],
+    "training": [
+        ("seconds_per_step", "step", 1, "{:.3f} s"),
+        ("steps", "steps", 1, "{:.0f}"),
+        ("seconds", "time", 1 / 60, "{:.1f} min"),
+        ("processor", "CPU time", 1 / 60, "{:.1f} min"),
+        ("mib", "memory", 1, "{:.0f} MiB"),
+        *RATIOS,
+    ],
+    "latency": [
+        ("seconds", "median", 1000, "{:.1f} ms"),
+        ("seconds_p99", "99th percentile", 1000, "{:.1f} ms"),
+        ("processor", "CPU time", 1000, "{:.1f} ms"),
+        ("found", "frames with an animal", 100, "{:.0f} %"),
+    ],
+}
+
+
+def arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the command's arguments."""
+    suites = ("all", "ops", "train", "infer", "zoo", "data", "commands", "serve")
+    parser.add_argument(
+        "suite", nargs="?", choices=suites, default="all", help="what to measure (default: all)"
+    )
+    parser.add_argument("config", nargs="?", metavar="CONFIG", help="for serve: a name or a file")
+    parser.add_argument(
+        "--rounds", type=int, metavar="N", help="repetitions (default: 7; for commands: 3)"
+    )
+    parser.add_argument("--device", **DEVICE_OPTION)
+    parser.add_argument(
+        "--threads", type=int, metavar="N", help="CPU threads; default: torch's choice"
+    )
+    parser.add_argument(
+        "--batch", type=int, metavar="B", help="batch size; default: 4 to train, 8 to infer"
+    )
+    parser.add_argument(
+        "--dtype",
+        choices=("float32", "bfloat16"),
+        help="the lowest precision; default: bfloat16 if the device supports it natively",
+    )
+    parser.add_argument("--compile", action="store_true", help="also time torch.compile")
+    parser.add_argument(
+        "--json", nargs="?", const=True, metavar="FILE", help="print JSON, or write it to FILE"
+    )
+    parser.add_argument("--cfg-options", **CFG_OPTIONS)
+    parser.add_argument(
+        "--video",
+        metavar="FILE",
+        help="for commands: a video or a folder of them; default: a generated clip of 640 x 480",
+    )
+    parser.add_argument(
+        "--model",
+        metavar="REF",
+        help="for commands: a model from `fit` or one that animates; default: named-rodent-v2",
+    )
+    parser.add_argument(
+        "--individuals", type=int, metavar="N", help="for commands: passed on for that model"
+    )
+    parser.add_argument(
+        "--only-model",
+        action="store_true",
+        help="for commands: time only that model, the peers and decoding",
+    )
+    parser.add_argument(
+        "--peer",
+        action="append",
+        metavar="NAME=COMMAND",
+        help="for commands: another program, with {video} for the file and with absolute paths",
+    )
+    parser.add_argument(
+        "--baseline", metavar="DIR", help="for commands: another checkout to compare with"
+    )
+
+
+def run(
+    suite: str,
+    config: str | None,
+    rounds: int | None,
+    device: str | None,
+    threads: int | None,
+    batch: int | None,
+    dtype: str | None,
+    compile: bool,
+    cfg_options: Sequence[str],
+    video: str | None = None,
+    model: str | None = None,
+    baseline: str | None = None,
+    individuals: int | None = None,
+    only_model: bool = False,
+    peer: Sequence[str] | None = None,
+) -> CommandResult:
+    """Run the command."""
+    if any(count is not None and count < 1 for count in (rounds, threads, batch)):
+        raise ValueError("--rounds, --threads and --batch must be at least 1.")
+    if (suite == "serve") is (config is None) or (cfg_options and config is None):
+        raise UsageError("CONFIG and --cfg-options belong to `benchmark.py serve CONFIG`.")
+    if suite == "commands":
+        if device or batch or dtype or compile:
+            raise UsageError(
+                "`benchmark.py commands` runs each command with its defaults. Leave out --device, "
+                "--batch, --dtype and --compile."
+            )
+        from tools.benchmarks.whole_commands import measure_commands
+
+        progress = partial(notice, passing=True)
+        document = measure_commands(
+            *(rounds or 3, threads, video, model, baseline, progress),
+            num_individuals=individuals,
+            peers=peer or (),
+            only_model=only_model,
+        )
+        return CommandResult(document, _format_commands(document))
+    if video or model or baseline or individuals or only_model or peer:
+        raise UsageError(
+            "--video, --model, --individuals, --only-model, --peer and --baseline belong to "
+            "`benchmark.py commands`."
+        )
+    notice("importing torch ...", passing=True)
+    from registry.runtime.device import fast_bfloat16, use_device
+    from registry.runtime.process_state import use_threads
+
+    if config is not None:
+        from registry.config.loader import load_config
+        from registry.config.options import parse_options
+        from tools.benchmarks.step_server import StepServer, handle_requests
+
+        flags = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
+        options = {k: v for k, v in flags.items() if v is not None} | parse_options(cfg_options)
+        with use_threads(threads), use_device(device):
+            for reply in handle_requests(StepServer(load_config(config, options)), sys.stdin):
+                sys.stdout.write(json.dumps(reply) + "\n")
+                sys.stdout.flush()
+        return CommandResult(None, [])
+    from tools.benchmarks.timing import Setup
+
+    with use_threads(threads), use_device(device) as selected:
+        amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
+        return _measure(suite, rounds or 7, Setup(selected.type, batch, amp, compile))
+
+
+def _measure(suite: str, rounds: int, setup: Setup) -> CommandResult:
+    import torch
+
+    from tools.benchmarks.suites import measure
+    from tools.benchmarks.timing import convolution_peak, copy_peak
+
+    device = setup.device
+    peak, copy_rate = convolution_peak(device), copy_peak(device)
+    lines = [
+        f"torch {torch.__version__}, {device}, {torch.get_num_threads()} threads, {rounds} rounds; "
+        f"a large convolution: {peak:.0f} GFLOP/s; a copy: {copy_rate:.1f} GB/s"
+    ]
+    document: dict[str, Any] = {"convolution_gflops": peak, "copy_gb_per_second": copy_rate}
+    for group, costs in measure(suite, rounds, setup):
+        notice(f"measured: {group}", passing=True)
+        reference = next(iter(costs.values()))
+        rows = [(group, "time", "", "CPU time", "tensors", "of convolution", "difference")]
+        for name, cost in costs.items():
+            utilisation = cost.speed(device) / peak
+            rows.append(
+                (
+                    name,
+                    f"{1000 * cost.seconds:.1f} ms",
+                    f"{reference.seconds / cost.seconds:.2f} x",
+                    f"{1000 * cost.processor:.1f} ms",
+                    f"{cost.mib:.0f} MiB" if cost.mib else "",
+                    f"{100 * utilisation:.0f} %" if utilisation > 0.01 else "",
+                    "" if cost.difference is None else f"{cost.difference:.1g}",
+                )
+            )
+        lines += ["", *format_table(rows)]
+        document[group] = {name: asdict(cost) for name, cost in costs.items()}
+    return CommandResult(document, lines)
+
+
+def _format_commands(document: dict[str, Any]) -> list[str]:
+    video = "video: {name}, {frames} frames of {width} x {height}".format(**document["video"])
+    lines = [f"{video}; rounds: {document['rounds']}"]
+    for group, columns in COLUMNS.items():
+        rows = [[group, *(heading for _, heading, _, _ in columns)]]
+        for title, variants in document[group].items():
+            for name, figures in variants.items():
+                row = [title if name == "current" else f"  {name}"]
+                for key, _, factor, template in columns:
+                    value = factor * figures.get(key, math.nan)
+                    row.append("" if math.isnan(value) else template.format(value))
+                rows.append(row)
+        filled = [column for column in zip(*rows) if any(column[1:])]
+        lines += ["", *format_table(list(zip(*filled)))] if filled else []
+    return [*lines, "", *document["notes"]]
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    """Measure what the arguments ask for, print it, and return the exit status."""
+    parser = Parser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    arguments(parser)
+    try:
+        options = vars(parser.parse_intermixed_args(argv))
+        json_file = options.pop("json")
+        document, lines, _ = run(**options)
+        notice("", passing=True)  # clear the progress line
+        if json_file is True:
+            lines = [json.dumps(to_json(document), indent=2)]
+        print(*lines, sep="\n", end="\n" if lines else "")
+        if isinstance(json_file, str):
+            from registry.io.atomic import write_json
+
+            write_json(Path(json_file), to_json(document))
+    except (ZooError, OSError, ValueError) as error:
+        notice(f"error: {error}")
+        return USAGE
+    return OK
+
 
 if __name__ == "__main__":
-    sys.argv.insert(1, "benchmark")
     sys.exit(main())

@@ -31,6 +31,7 @@ from zoo.errors import (
     FAILED,
     OK,
     USAGE,
+    FormerNameWarning,
     NoWeightsError,
     ZooError,
     escape_control_characters,
@@ -45,7 +46,7 @@ COMMANDS = {
         *("info", "pull", "publish", "push", "card", "convert", "distill", "export"),
     ),
     "build methods": ("components", "where", "new-plugin"),
-    "find problems": ("doctor", "check-data", "verify", "benchmark"),
+    "find problems": ("doctor", "check-data", "verify"),
 }
 INTRODUCTION = """\
 Learn keypoints from video, with a few labels or with none.
@@ -69,14 +70,13 @@ COMMANDS_WITH_FINDINGS = (
     "animate", "annotate", "check-data", "distill", "edit", "evaluate", "fit", "predict", "prepare",
     "train",
 )  # fmt: skip
-# These compute next to nothing, or time the variants that the user chooses.
+# These compute next to nothing.
 COMMANDS_WITHOUT_THREADS = (
     "list",
     "info",
     "components",
     "where",
     "new-plugin",
-    "benchmark",
     "card",
     "push",
     "check-data",
@@ -169,6 +169,8 @@ def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
     try:
         with warnings.catch_warnings(), contextlib.ExitStack() as stack:
             warnings.showwarning = _show_warning
+            # of an alias in a plugin's index; by default Python hides DeprecationWarning from users
+            warnings.simplefilter("default", FormerNameWarning)
             options = _parsed(args)
             if args[0] not in COMMANDS_WITHOUT_THREADS:
                 stack.enter_context(configure_threads())

@@ -43,7 +43,7 @@ def run(folder: str | None, fix: bool, device: str | None = None) -> CommandResu
 
 def _add_machine(files: CommandResult, device: str | None) -> CommandResult:
     """Return the checks of this machine, followed by the findings about files."""
-    from zoo.benchmark.machine_check import check_machine, redact
+    from zoo.cli.machine_check import check_machine, redact
 
     checks = []
     for check in check_machine(device):

@@ -19,7 +19,7 @@ from registry.runtime import device, distributed
 from registry.runtime.device import fast_bfloat16, select_device, use_device
 from registry.training import runner
 from registry.training.engine import mmengine_runner
-from zoo.benchmark.step_server import StepServer
+from tools.benchmarks.step_server import StepServer
 from zoo.training.process_pool import worker_environments
 
 

@@ -17,7 +17,7 @@ from registry import load_config
 from registry.runtime.process_state import allow_open_files
 from registry.training.runner import train
 from tests.support.runs import write_config
-from zoo.cli.app import main
+from tools.benchmark import main
 from zoo.cli.output import CommandResult
 
 resource = pytest.importorskip("resource", reason="Windows has no limit on open files")
@@ -77,6 +77,6 @@ def test_a_benchmark_has_its_threads_only_while_it_runs(monkeypatch):
         during.append(torch.get_num_threads())
         return CommandResult(None, [])
 
-    monkeypatch.setattr("zoo.commands.benchmark._measure", measure)
-    assert main(["benchmark", "ops", "--threads", str(before + 2)]) == 0
+    monkeypatch.setattr("tools.benchmark._measure", measure)
+    assert main(["ops", "--threads", str(before + 2)]) == 0
     assert (during, torch.get_num_threads()) == ([before + 2], before)

@@ -148,7 +148,7 @@ def test_a_table_is_cut_on_a_terminal_only(ask, monkeypatch):
     assert max(map(len, ask("list", "fomm-vox")[1].splitlines())) > 40
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True, raising=False)
     _, out, _ = ask("list", "fomm-vox")
-    assert out.splitlines() == ["name      method  kind   task ", "fomm-vox  fomm    paper  motio"]
+    assert out.splitlines() == ["name      method  kind   task", "fomm-vox  fomm    paper  motio"]
 
 
 def test_listing_imports_nothing_heavy():
@@ -303,7 +303,7 @@ def test_doctor(ask, monkeypatch):
         return found
 
     monkeypatch.setattr("zoo.models.doctor.doctor", doctor)
-    monkeypatch.setattr("zoo.benchmark.machine_check.check_machine", lambda device: ())
+    monkeypatch.setattr("zoo.cli.machine_check.check_machine", lambda device: ())
     assert ask("doctor") == (1, "failed  files  x: damaged\nfailed  files  left over: y\n", "")
     code, out, _ = ask("doctor", "--fix", "--json")
     assert (code, json.loads(out)) == (
@@ -586,7 +586,7 @@ def test_help_fits_80_columns(ask, monkeypatch, words):
 
 
 def test_every_tool_is_its_command():
-    for tool in (ROOT / "tools").glob("*.py"):
+    for tool in set((ROOT / "tools").glob("*.py")) - {ROOT / "tools/benchmark.py"}:
         text = tool.read_text()
         command = "check-data" if tool.stem == "check" else tool.stem
         assert f'sys.argv.insert(1, "{command}")\n    sys.exit(main())' in text

@@ -18,7 +18,7 @@ from registry.contract import Batch, Outputs
 from registry.runtime.precision import EXACT, convert_network, list_precisions
 from registry.training.memory.activation_checkpoint import enable_checkpointing
 from registry.training.memory.rematerialize import Rematerializer
-from zoo.benchmark.timing import Setup, Variants
+from tools.benchmarks.timing import Setup, Variants
 
 NUM_ANIMATED_FRAMES = 4
 REFERENCE_VARIANT = "torch's layers, channels first"

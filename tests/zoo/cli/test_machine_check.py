@@ -14,9 +14,9 @@ from tests.support.hub_client import use_hub
 from tests.support.hub_server import serve, unreachable
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
-from zoo.benchmark import machine_check
-from zoo.benchmark.machine_check import BACKBONES, check_machine, redact
+from zoo.cli import machine_check
 from zoo.cli.app import main
+from zoo.cli.machine_check import BACKBONES, check_machine, redact
 
 REPO, FILE = "acme/backbone", "model.safetensors"
 

@@ -18,7 +18,7 @@ from components.ops.segments import nearest_squared_distance
 from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
 from registry.contract import Landmarks
-from zoo.benchmark.timing import Variants
+from tools.benchmarks.timing import Variants
 
 
 def convolution_variants(device: str, convolve: Callable[..., Tensor], size: int) -> Variants:

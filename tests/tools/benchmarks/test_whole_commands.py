@@ -1,4 +1,4 @@
-"""`benchmark commands`: which commands run, in which order, and what is made of their times."""
+"""`benchmark.py commands`: which commands run, in which order, and what is made of their times."""
 
 import contextlib
 import io
@@ -9,13 +9,12 @@ import tempfile
 
 import pytest
 
-import zoo
+import zoo.cli
 from registry import load_config
 from tests.support.runs import ROOT
-from zoo.benchmark import probes, whole_commands
-from zoo.benchmark.processes import Checkout, Finished
-from zoo.cli import main
-from zoo.errors import ZooError
+from tools.benchmark import main
+from tools.benchmarks import whole_commands
+from tools.benchmarks.processes import Checkout, Finished
 
 
 @pytest.mark.exhaustive
@@ -30,7 +29,9 @@ def test_the_real_commands_run_and_fill_the_tables(tmp_path, monkeypatch, capsys
             patch.setattr(sys, "stdin", io.StringIO(stdin))
             patch.setattr(sys, "argv", words)
             if words[0] == "-m":
-                assert main(words[2:]) == 0
+                assert zoo.cli.main(words[2:]) == 0
+            elif "serve" in words:
+                assert main(words[1:]) == 0
             else:
                 runpy.run_path(words[0], run_name="__main__")
         if "serve" in words:
@@ -40,7 +41,7 @@ def test_the_real_commands_run_and_fill_the_tables(tmp_path, monkeypatch, capsys
     monkeypatch.setattr(Checkout, "run", run_here)
     for name, value in {"NUM_CLIP_FRAMES": 12, "NUM_WARM_UP_STEPS": 0, "NUM_STEPS": 1}.items():
         monkeypatch.setattr(whole_commands, name, value)
-    assert main(["benchmark", "commands", "--rounds", "1", "--json", str(tmp_path / "b.json")]) == 0
+    assert main(["commands", "--rounds", "1", "--json", str(tmp_path / "b.json")]) == 0
 
     document = json.loads((tmp_path / "b.json").read_text())
     assert document["video"] == {"name": "generated", "frames": 12, "width": 640, "height": 480}
@@ -76,23 +77,25 @@ def test_variants_take_turns_and_their_medians_are_compared():
     }
 
 
-def test_a_peer_and_a_baseline_with_its_own_model_take_turns_with_the_model(monkeypatch, capsys):
-    calls = []
+def test_a_peer_and_a_baseline_take_turns_with_the_model(tmp_path, monkeypatch, capsys):
+    calls, other = [], tmp_path.resolve()
+    (other / "zoo").mkdir()
+    (other / "zoo/__main__.py").touch()
 
     def record(checkout, *words, stdin=""):
         words = list(map(str, words))
         replies = {"write_first_frame": [64, 48], "decode": 30}
-        reply = replies.get(words[1], {"ref": words[2], "detector": True})
+        reply = replies.get(words[1], True)
         calls.append((checkout.root, words))
         return Finished(json.dumps(reply), 2.0, 2.0, 100)
 
     monkeypatch.setattr(Checkout, "run", record)
     peer = f'other="{sys.executable}" track --input {{video}}'
-    options = ["--model", "new,old", "--baseline", str(ROOT), "--individuals", "2", "--peer", peer]
-    assert main(["benchmark", "commands", "--only-model", "--rounds", "2", *options]) == 0
+    options = ["--model", "new", "--baseline", str(other), "--individuals", "2", "--peer", peer]
+    assert main(["commands", "--only-model", "--rounds", "2", *options]) == 0
     clip, timed = calls[1][1][2], calls[6:]
     assert timed[:6] == timed[6:]
-    assert [words[3] for _, words in timed[1:5]] == ["new", "old"] * 2
+    assert [(root, words[3]) for root, words in timed[1:5]] == [(ROOT, "new"), (other, "new")] * 2
     assert timed[1][1][4:8] == [clip, "--individuals", "2", "--no-video"]
     assert timed[5] == (None, ["track", "--input", clip])
     assert "other 15 15 2.0 s" in " ".join(capsys.readouterr().out.split())
@@ -104,15 +107,13 @@ def test_a_folder_of_videos_is_timed_as_one_input(tmp_path, monkeypatch):
     def record(checkout, *words, stdin=""):
         calls.append(words := list(map(str, words)))
         replies = {"write_first_frame": [64, 48], "decode": 30}
-        return Finished(
-            json.dumps(replies.get(words[1], {"ref": "new", "detector": True})), 2, 2, 1
-        )
+        return Finished(json.dumps(replies.get(words[1], True)), 2, 2, 1)
 
     monkeypatch.setattr(Checkout, "run", record)
     for name in ("a.mp4", "b.avi", "notes.txt"):
         (tmp_path / name).touch()
     options = ["--only-model", "--rounds", "1", "--model", "new", "--video", str(tmp_path)]
-    assert main(["benchmark", "commands", *options]) == 0
+    assert main(["commands", *options]) == 0
     assert calls[2][1:] == ["decode", str(tmp_path / "a.mp4"), str(tmp_path / "b.avi")]
     assert calls[-1][2:5] == ["predict", "new", str(tmp_path)]
 
@@ -124,17 +125,8 @@ def test_animation_is_timed_without_its_first_frame(monkeypatch, capsys):
         return Finished(json.dumps(replies.get(words[1])), seconds, seconds, 100)
 
     monkeypatch.setattr(Checkout, "run", record)
-    assert main(["benchmark", "commands", "--rounds", "1", "--model", "flow-portraits"]) == 0
+    assert main(["commands", "--rounds", "1", "--model", "flow-portraits"]) == 0
     assert "animate 25 25 14.0 s" in " ".join(capsys.readouterr().out.split())
-
-
-@pytest.mark.slow
-def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
-    with pytest.raises(ZooError):
-        probes.few_label_model("no-such-entry")
-    substitute = str(tmp_path / "untrained")
-    assert probes.few_label_model("no-such-entry", substitute)["ref"] == substitute
-    assert zoo.load(substitute).keypoints["count"] == load_config("named_frames")["num_landmarks"]
 
 
 @pytest.mark.parametrize(
@@ -145,9 +137,9 @@ def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
         (["commands", "--batch", "4"], "Leave out"),
         (["commands", "--peer", "other=track clip.mp4"], "with {video} in the command"),
         (["commands", "--peer", "other=no-such-program {video}"], "is no program"),
-        (["ops", "--video", "clip.mp4"], "belong to `benchmark commands`"),
+        (["ops", "--video", "clip.mp4"], "belong to `benchmark.py commands`"),
     ],
 )
 def test_bad_options_are_refused(words, message, capsys):
-    assert main(["benchmark", *words]) == 2
+    assert main([*words]) == 2
     assert message in capsys.readouterr().err

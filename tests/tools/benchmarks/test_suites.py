@@ -6,8 +6,8 @@ import torch
 from components.layers.conv import conv3x3
 from registry import load_config
 from registry.runtime.precision import select_precision
-from zoo.benchmark import io_variants, model_variants, op_variants, suites
-from zoo.benchmark.timing import Setup, time_variants
+from tools.benchmarks import io_variants, model_variants, op_variants, suites
+from tools.benchmarks.timing import Setup, time_variants
 
 
 def test_sections_have_the_names_of_the_command_line():

@@ -1,7 +1,7 @@
-"""The parts of ``benchmark commands`` that are no commands: ``python probes.py FUNCTION ARGS``.
+"""The parts of the suite ``commands`` that are no commands: ``python probes.py FUNCTION ARGS``.
 
 Each runs in a process of its own and prints its result as JSON. The file is run by its path, so
-that ``count_steps`` and ``few_label_model`` also work with the code of older releases.
+that it also works with the code of another checkout.
 """
 
 from __future__ import annotations
@@ -80,27 +80,11 @@ def count_steps(config: str) -> dict[str, int]:
     return iterations(config, load_config(config))
 
 
-def few_label_model(ref: str, substitute: str = "") -> dict[str, Any]:
-    """Return the reference of a model and whether it has a detector.
-
-    Args:
-        ref: as for ``zoo.load``.
-        substitute: if given and the model cannot be loaded, an untrained one is saved there.
-    """
+def has_detector(ref: str) -> bool:
+    """Return whether a model finds its instances in whole frames."""
     import zoo
-    from registry import build, load_config
-    from registry.errors import ConfigError
-    from zoo.errors import ZooError
 
-    try:
-        model = zoo.load(ref)
-    except (ConfigError, ZooError):  # a run may have parts that a release lacks
-        if not substitute:
-            raise
-        cfg = load_config("named_frames", {"rotation": 180})
-        zoo.save(build(cfg["model"]).eval(), substitute, name="untrained", license="mit", cfg=cfg)
-        return {"ref": substitute, "detector": False}
-    return {"ref": ref, "detector": model.instance_detector is not None}
+    return zoo.load(ref).instance_detector is not None
 
 
 def model_task(ref: str) -> str:

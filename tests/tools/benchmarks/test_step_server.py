@@ -11,8 +11,8 @@ import torch
 
 from registry.config.loader import load_config
 from tests.support.runs import CONFIG, ROOT, environment, write_config
-from zoo.benchmark.step_server import StepServer, handle_requests
-from zoo.benchmark.timing import time_variants
+from tools.benchmarks.step_server import StepServer, handle_requests
+from tools.benchmarks.timing import time_variants
 
 
 def test_what_is_asked_is_answered(tmp_path):
@@ -43,7 +43,7 @@ def test_operations_grow_with_the_batch(tmp_path):
 @pytest.mark.exhaustive
 def test_the_command_talks_in_lines(tmp_path):
     file = write_config(tmp_path, text=CONFIG)
-    words = [sys.executable, "-m", "zoo", "benchmark", "serve", str(file), "--threads", "1"]
+    words = [sys.executable, ROOT / "tools/benchmark.py", "serve", str(file), "--threads", "1"]
     done = subprocess.run(
         words, input="info\nquit\n", env=environment(), cwd=ROOT, capture_output=True, text=True
     )

@@ -1,4 +1,4 @@
-"""``keypoint-zoo benchmark commands``: what users wait for, each command in a fresh process."""
+"""``tools/benchmark.py commands``: what users wait for, each command in a fresh process."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from components.data.media.files import VIDEO_SUFFIXES
-from zoo.benchmark.processes import Checkout, Finished
+from tools.benchmarks.processes import Checkout, Finished
 
 Figures = dict[str, float]
 Measurement = Callable[[], Figures]
@@ -22,10 +22,10 @@ Measurement = Callable[[], Figures]
 ROOT = Path(__file__).resolve().parents[2]
 PROBES = Path(__file__).resolve().with_name("probes.py")
 FIRST_CONFIG = "keypointgan_puppets"  # that of the README's first command
-WHOLE_FRAME_MODEL = "named-treadmill"
-FEW_LABEL_MODEL = "named-mouse"
+WHOLE_FRAME_MODEL = "keypointgan-puppets"
+FEW_LABEL_MODEL = "named-rodent-v2"
 ANIMATES = "motion-transfer"  # the task of a model for animate
-ANIMATION_MODEL = "fomm-treadmill-warp"  # it needs no download
+ANIMATION_MODEL = "fomm-puppets"  # it needs no download
 NUM_CLIP_FRAMES, NUM_FACE_FRAMES = 1000, 250
 NUM_WARM_UP_STEPS, NUM_STEPS = 3, 10
 
@@ -49,10 +49,9 @@ def measure_commands(
         threads: for torch; None for its choice.
         video: a file, or a folder of videos that each command takes together; None for a
             generated clip. The size, the single image and the latency are those of the first.
-        model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``. Two references
-            with a comma between them are those for this code and for the baseline. For a
+        model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``. For a
             model that animates, only ``animate`` is timed, by default on a drawn face.
-        baseline: the folder of another checkout or release.
+        baseline: the folder of another checkout, such as that before a change.
         progress: is told what runs next.
         num_individuals: is passed to ``predict`` for that model.
         peers: other programs, each as ``NAME=COMMAND``, in which ``{video}`` stands for that path.
@@ -83,13 +82,11 @@ def measure_commands(
     if video is not None and not (Path(video).is_file() or _list_videos(Path(video))):
         raise FileNotFoundError(f"the video '{video}' is not a file, nor a folder of videos.")
     current, model = checkouts["current"], model or FEW_LABEL_MODEL
-    given = [model] if Path(model).exists() or baseline is None else model.split(",", 1)
-    refs = [str(Path(each).resolve()) if Path(each).exists() else each for each in given]
-    notes = []
+    ref = str(Path(model).resolve()) if Path(model).exists() else model
     with tempfile.TemporaryDirectory() as folder:
         progress("preparing")
         clip, image = Path(video or Path(folder, "clip.mp4")).absolute(), Path(folder, "frame.png")
-        animates = model != FEW_LABEL_MODEL and _probe(current, "model_task", refs[0]) == ANIMATES
+        animates = model != FEW_LABEL_MODEL and _probe(current, "model_task", ref) == ANIMATES
         only_model = only_model or animates
         if video is None and animates:
             _probe(current, "write_face_clip", clip, str(NUM_FACE_FRAMES))
@@ -104,23 +101,15 @@ def measure_commands(
         }
         training = {}
         for name, checkout in checkouts.items():
-            # this also fills the caches of bytecode and files, so that no round is needed for that
-            substitute = Path(folder, "untrained") if name == "baseline" else ""
-            ref = refs[-1 if name == "baseline" else 0]
             if animates or not only_model:
                 animator = ref if animates else ANIMATION_MODEL
                 run = partial(_time_animation, checkout, animator, image, files[0])
                 commands.setdefault("animate", {})[name] = run
             if animates:
                 continue
-            few_label = _probe(checkout, "few_label_model", ref, substitute)
-            if few_label["ref"] != ref:
-                notes.append(
-                    f"The baseline cannot load {ref}. It runs its own named_frames with "
-                    "rotation=180 and --crop instead, untrained, which takes as long as trained."
-                )
-            tracking: list[str | Path] = ["predict", few_label["ref"], clip]
-            tracking += [] if few_label["detector"] else ["--crop"]
+            tracking: list[str | Path] = ["predict", ref, clip]
+            # this also fills the caches of bytecode and files, so that no round is needed for that
+            tracking += [] if _probe(checkout, "has_detector", ref) else ["--crop"]
             tracking += ["--individuals", str(num_individuals)] if num_individuals else []
             rows: dict[str, list[str | Path]] = {
                 "prepare video": ["prepare", "video", clip],
@@ -143,14 +132,14 @@ def measure_commands(
             filled = (each.replace("{video}", str(clip)) for each in arguments)
             commands[title] = {"current": partial(_time, peer, frames, *filled)}
 
-        live = {"current": partial(_probe, current, "latency", refs[0], files[0])}
+        live = {"current": partial(_probe, current, "latency", ref, files[0])}
         groups: dict[str, Mapping[str, Mapping[str, Measurement]]] = {
             "commands": commands,
             "training": {} if only_model else {f"train {FIRST_CONFIG}": training},
             "latency": {} if only_model else {"zoo.LivePredictor": live},
         }
         results = {key: run_in_turns(group, rounds, progress) for key, group in groups.items()}
-    notes += [
+    notes = [
         f"{'Animation' if animates else 'Few labels and latency'}: {model}.",
         "Commands include their start-up; memory is that of their largest process.",
     ]
@@ -249,7 +238,9 @@ def _time_training(checkout: Checkout, steps: Mapping[str, int]) -> Figures:
     figures = {"seconds": 0.0, "processor": 0.0, "mib": 0.0}
     for config, count in steps.items():
         requests = f"time {NUM_WARM_UP_STEPS}\ntime {NUM_STEPS}\n"
-        finished = checkout.run("-m", "zoo", "benchmark", "serve", config, stdin=requests)
+        finished = checkout.run(
+            f"{checkout.root}/tools/benchmark.py", "serve", config, stdin=requests
+        )
         reply = _last_reply(finished)
         seconds = statistics.mean(reply["seconds"])
         figures["seconds"] += count * seconds

@@ -1,4 +1,4 @@
-"""The sections of ``keypoint-zoo benchmark``: each compares variants with a reference."""
+"""The sections of ``tools/benchmark.py``: each compares variants with a reference."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ import torch
 
 from components.layers.conv import conv3x3, upsampled_conv3x3
 from registry.runtime.allocator import keep_freed_memory
-from zoo.benchmark.io_variants import (
+from tools.benchmarks.io_variants import (
     NUM_PAIRS,
     frame_pair_variants,
     package_variants,
     startup_variants,
 )
-from zoo.benchmark.model_variants import (
+from tools.benchmarks.model_variants import (
     NUM_ANIMATED_FRAMES,
     animation_variants,
     backbone_variants,
     prediction_variants,
     train_step_variants,
 )
-from zoo.benchmark.op_variants import (
+from tools.benchmarks.op_variants import (
     convolution_variants,
     gaussian_variants,
     moment_variants,
@@ -32,7 +32,7 @@ from zoo.benchmark.op_variants import (
     skeleton_variants,
     spline_variants,
 )
-from zoo.benchmark.timing import Setup, Timing, Variants, time_variants
+from tools.benchmarks.timing import Setup, Timing, Variants, time_variants
 
 PAPER_CONFIGS = {
     "KeypointGAN": "keypointgan_h36m",

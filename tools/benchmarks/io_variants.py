@@ -21,7 +21,7 @@ from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
 from components.readers.images import Images
 from registry import build, load_config
-from zoo.benchmark.timing import Variants
+from tools.benchmarks.timing import Variants
 from zoo.models.architecture import build_architecture
 from zoo.models.load import load
 from zoo.models.publishing.save import save

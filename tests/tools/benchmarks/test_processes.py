@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.runs import ROOT
-from zoo.benchmark.processes import Checkout
+from tools.benchmarks.processes import Checkout
 from zoo.errors import ZooError
 
 
@@ -39,7 +39,7 @@ def test_children_count_and_earlier_processes_do_not():
     child = "import time; data = b'x' * 200 * 2**20; print(time.process_time())"
     parent = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {child!r}])"
     program = (  # not in this process, whose own memory would be the floor
-        "import json, pathlib; from zoo.benchmark.processes import Checkout; "
+        "import json, pathlib; from tools.benchmarks.processes import Checkout; "
         f"print(json.dumps([Checkout(pathlib.Path.cwd()).run('-c', c) for c in ({parent!r}, '')]))"
     )
     large, small = json.loads(subprocess.check_output([sys.executable, "-c", program], cwd=ROOT))

@@ -168,20 +168,33 @@ def _take_step(device: str) -> tuple[float, Tensor]:
     """Train fresh, seeded weights for one step in float32; return its loss and its gradient."""
     import torch
 
+    from registry.build import build, build_model
     from registry.config.loader import load_config
+    from registry.config.sections import parse_section
+    from registry.data.loader import LazyDatasets, train_loader
     from registry.runtime.device import use_device
-    from zoo.benchmark.step_server import StepServer
+    from registry.runtime.memory_format import to_channels_last
+    from registry.training.optim.optimizer import build_optimizer
+    from registry.training.step import TrainModule, build_optim_wrapper
 
+    cfg = load_config(CONFIG, {"train.amp": False})
+    settings, data = parse_section(cfg, "train"), parse_section(cfg, "data")
+    batch = {"batch_size": settings.batch_size, "seed": settings.seed}
     # TF32, which recent GPUs use for convolutions, would change this gradient by an eighth
     exact = torch.backends.cudnn.flags(torch.backends.cudnn.enabled, allow_tf32=False)
-    with use_device(device), exact, torch.random.fork_rng(devices=[]):
+    with use_device(device) as selected, exact, torch.random.fork_rng(devices=[]):
         torch.default_generator.manual_seed(0)
-        steps = StepServer(load_config(CONFIG, {"train.amp": False}))
-        loss, _ = steps.module.parse_losses(steps.module(**next(steps.batches)))
+        transforms = build(list(data.transforms), "data.transforms", "transforms")
+        losses = build(cfg["losses"], "losses", "losses")
+        module = TrainModule(build_model(cfg), losses, transforms)
+        to_channels_last(module.to(selected.type)).train()
+        optimizer = build_optim_wrapper(build_optimizer(module, settings), settings)
+        [inputs] = train_loader(LazyDatasets(data), iterations=1, **batch, rank=0, ranks=1)
+        loss, _ = module.parse_losses(module(**inputs))
         loss.backward()  # type: ignore[no-untyped-call]
-        parameters = list(steps.module.parameters())
+        parameters = list(module.parameters())
         gradient = torch.cat([p.grad.flatten() for p in parameters if p.grad is not None]).cpu()
-        steps.optim_wrapper.step()
+        optimizer.step()
         if not all(parameter.isfinite().all() for parameter in parameters):
             raise FloatingPointError("the optimizer has made weights that are not finite.")
     return loss.item(), gradient

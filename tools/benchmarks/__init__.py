@@ -1,0 +1,1 @@
+"""Speed and memory, measured beside reference implementations, for ``tools/benchmark.py``."""

@@ -1,1 +1,0 @@
-"""Speed and memory, measured beside reference implementations; checks of the machine."""
