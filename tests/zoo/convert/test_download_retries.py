@@ -15,6 +15,7 @@ from zoo.training.dataset_download import ARCHIVES, fetch_missing_data
 downloading = import_module("zoo.convert.download")
 PAUSES = downloading.RETRY_SECONDS  # read before conftest.py turns them off
 CONTENT = bytes(range(256)) * 4
+pytestmark = pytest.mark.promise("Other downloads")
 
 
 def cut(size):

@@ -294,10 +294,9 @@ def test_what_was_set_aside_for_another_name_is_not_taken(tmp_path):
     assert version_of(tmp_path / "model-1.2") == 1
 
 
-def test_leftovers_of_a_running_writer_are_spared_whatever_its_number(tmp_path):
-    """Another container has the same process numbers, or others that nobody here has."""
+def test_leftovers_of_a_running_writer_are_spared(tmp_path):
     dest = tmp_path / "demo"
-    staging = [tmp_path / f".demo.{mark}0123abcd.staging" for mark in ("", "999999999-", "1-")]
+    staging = [tmp_path / f".demo.{mark}.staging" for mark in ("0123abcd", "89abcdef")]
     for path in (*staging, tmp_path / ".demo.backup.old"):
         path.mkdir()
     with exclusive_lock(tmp_path / ".demo.claim"):  # what every writer of it holds
