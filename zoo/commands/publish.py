@@ -51,17 +51,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--image", metavar="FILE", help="an image for the model card; it is downscaled"
     )
     parser.add_argument("--hardware", help="hardware it was trained on; default: from its log")
-    visibility = parser.add_mutually_exclusive_group()
-    visibility.add_argument(
-        "--private", action="store_true", default=None, help="create a private repository (default)"
-    )
-    visibility.add_argument(
-        "--public",
-        action="store_false",
-        dest="private",
-        default=None,
-        help="create a public repository",
-    )
+    text = "create a public repository instead of a private one"
+    parser.add_argument("--public", action="store_false", dest="private", default=None, help=text)
     parser.add_argument("--tag", help="tag the commit")
     parser.add_argument(
         "--dry-run", action="store_true", help="write the package, but send nothing"
@@ -101,6 +92,7 @@ def run(
     notice("importing torch ...", passing=True)
     import torch
 
+    from components.data.formats.text import read_text
     from registry.runtime.device import use_device
     from zoo.models.publishing.publish import publish_run
 
@@ -109,7 +101,7 @@ def run(
             work_dir,
             None if install_only else out or work_dir / "package",
             repo,
-            license_text=license_text.read_text(encoding="utf-8") if license_text else None,
+            license_text=read_text(license_text) if license_text else None,
             checkpoint_name="best.pth" if best else "last.pth",
             dtype=torch.float16 if half else None,
             image=image,
