@@ -106,7 +106,7 @@ ROWS = {
     "zoo": [
         *("", "package", "catalog", "hub", "models", "convert", "recordings", "results"),
         *("inference", "rendering", "evaluation", "reports", "training", "distillation"),
-        *("fewshot", "annotate", "benchmark", "cli", "commands"),
+        *("fewshot", "annotate", "cli", "commands"),
     ],
 }
 

@@ -321,20 +321,22 @@ def test_prepare_video(gpus, inputs):
     on_second_gpu(gpus, inputs, *words)
 
 
-def serve_steps(patch, *args):
+def serve_steps(patch, folder, *words):
+    from tools import benchmark
+
     patch.setattr("sys.stdin", io.StringIO("info\ntime 2\npeak\nquit\n"))
-    command(patch, *args)
+    assert benchmark.main([str(word) for word in words]) == 0
 
 
 @pytest.mark.promise("In a simulation")
 def test_benchmark_serves_steps(gpus, tmp_path):
-    words = ["benchmark", "serve", write_config(tmp_path)]
+    words = ["serve", write_config(tmp_path)]
     on_second_gpu(gpus, tmp_path, *words, function=serve_steps)
 
 
 def without_the_hub(patch, *args):
-    patch.setattr("zoo.benchmark.machine_check._check_hub", lambda: ("note", "not asked"))
-    patch.setattr("zoo.benchmark.machine_check.BACKBONES", {})
+    patch.setattr("zoo.cli.machine_check._check_hub", lambda: ("note", "not asked"))
+    patch.setattr("zoo.cli.machine_check.BACKBONES", {})
     command(patch, *args)
 
 

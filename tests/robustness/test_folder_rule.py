@@ -145,9 +145,9 @@ WRITERS = {
 }
 QUICK = ("leaderboard",)
 ROWS = sweep(WRITERS, quick=QUICK, slow=WRITERS, promise="The rule for folders")
-# `annotate` saves from a browser and is tested below. `push` writes to the Hub, `doctor --fix`
-# only removes leftovers, and `benchmark --json FILE` is written as that of `evaluate` is.
-OTHERS = ("annotate", "push", "doctor", "benchmark")
+# `annotate` saves from a browser and is tested below. `push` writes to the Hub, and
+# `doctor --fix` only removes leftovers.
+OTHERS = ("annotate", "push", "doctor")
 READERS = ("list", "info", "components", "where", "check-data", "verify")
 
 
@@ -348,7 +348,7 @@ def test_rule(name, run):
         "swap factorized-puppets in/photos/0.png --out in/photos/../photos/0.png",
         "animate fomm-puppets in/photos/0.png in/clip.mp4 --out in/clip.mp4",
         "forecast forecast-puppets in/clip.mp4 --out in/clip.mp4",
-        "export in/run/last.pth --format torchscript --out in/run/last.pth",
+        "export in/run/last.pth --format torch_export --out in/run/last.pth",
         "report in/run/last.pth --out in/run/last.pth",
         "evaluate in/run/last.pth --json in/run/last.pth",
     ],

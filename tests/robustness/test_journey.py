@@ -20,7 +20,7 @@ from hypothesis import HealthCheck, Phase, given, seed, settings
 import registry
 import zoo
 from registry.training.runner import train_and_evaluate
-from tests.support.journey.choices import EXPORTS, JOURNEYS, Journey
+from tests.support.journey.choices import JOURNEYS, Journey
 from tests.support.journey.commands import command
 from tests.support.journey.methods import METHODS, SWAPS
 from tests.support.journey.plugin import COMPONENTS
@@ -41,7 +41,7 @@ CHOSEN = [
     Journey("own with a part for training", transparent="scene", layout="video", has_test_set=True),
     Journey("own forecast", shape="tall", layout="clips", has_test_set=True),
     Journey("forecast", layout="prepared by a finder"),
-    Journey("own renderer", transparent="black", export="torch_export", exports_renderer=True),
+    Journey("own renderer", transparent="black", exports_renderer=True),
     Journey("keypointgan", framing="region", layout="prepared"),
 ]
 
@@ -136,9 +136,9 @@ def travel(journey):
     shutil.rmtree("runs")  # the package must stand alone
     package = zoo.load("package")
     check_model("the package", package, journey, project, reference)
-    check_export(journey, package, project, reference)
+    check_export(package, project, reference)
     if method.draws and journey.exports_renderer:
-        check_exported_renderer(journey, network, reference)
+        check_exported_renderer(network, reference)
     if method.draws and not journey.is_prepared:  # whose images are compressed
         check_edit(project, reference)
     return None
@@ -196,15 +196,15 @@ def check_table(project, reference):
     assert_same_points("the table of predict", points, reference.points)
 
 
-def check_export(journey, package, project, reference):
-    xy = export(journey, "detector")(reference.images)[0]
+def check_export(package, project, reference):
+    xy = export("detector")(reference.images)[0]
     points = package.preprocess(project.images).to_original(xy)
     assert_same_points("the export", points, reference.points)
 
 
-def check_exported_renderer(journey, network, reference):
+def check_exported_renderer(network, reference):
     source, driving = reference.images[:1], reference.images[-1:]
-    (render,) = export(journey, "renderer")(source, driving)
+    (render,) = export("renderer")(source, driving)
     expected = network.renderer(source)(network.predict(driving).landmarks).render
     torch.testing.assert_close(render, expected, atol=1e-3, rtol=0)
 
@@ -221,8 +221,7 @@ def assert_same_points(stage, points, expected):
     assert distance <= TOLERANCE, f"the points of {stage} are off by {distance:.3f} pixels"
 
 
-def export(journey, part):
+def export(part):
     """Export a part of the package, and return the network in that file."""
-    suffix, load = EXPORTS[journey.export]
-    command(f"export package --format {journey.export} --part {part} --out {part}{suffix}")
-    return load(part + suffix)
+    command(f"export package --format torch_export --part {part} --out {part}.pt2")
+    return torch.export.load(f"{part}.pt2").module()

@@ -63,7 +63,6 @@ COMMANDS = {
     "predict": ("{model}", "{pictures}", "--out", "{out}/p"),
     "export": ("{model}", "--format", "torch_export", "--out", "{out}/m.pt2"),
     "evaluate": ("{model}",),
-    "benchmark": ("--rounds", "1"),
     "pull": ("hf:acme/thing", "--dest", "{out}/thing"),
     "push": ("{out}", "acme/thing"),
     "publish": ("{out}", "--license", "apache-2.0"),
@@ -72,7 +71,6 @@ COMMANDS = {
 # where the signal comes: the first file that would be put in its place, unless said otherwise
 PLACES = {
     "evaluate": "zoo.evaluation.evaluate.evaluate",
-    "benchmark": "zoo.benchmark.timing.time_variants",
     "pull": "zoo.hub.lookup.resolve_commit",
     "push": "zoo.hub.upload.push",
     "publish": "zoo.package.writer.check_destination",

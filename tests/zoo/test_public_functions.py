@@ -93,8 +93,8 @@ def use_models(zoo, path):
     assert zoo.initial_weights(package).model["type"] in zoo.architectures()
     images = torch.zeros(1, 3, 32, 32)
     assert "climb.0" in zoo.features(model, images, np.array(["climb.0"]))
-    zoo.export(model, path("model.pt"), "torchscript")
-    assert Path("model.pt").is_file()
+    zoo.export(model, path("model.pt2"), "torch_export")
+    assert Path("model.pt2").is_file()
     assert zoo.doctor(path("copy"), cache_dir=path("cache")) == zoo.doctor(
         "copy", cache_dir="cache"
     )

@@ -30,7 +30,7 @@ import zoo
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from registry.findings import collect_findings
-from zoo.benchmark.processes import Checkout
+from tools.benchmarks.processes import Checkout
 
 SCRIPT = Path(__file__).resolve()
 CONFIG, BASELINE_CONFIG = "discovery_student", "discovery_pose"

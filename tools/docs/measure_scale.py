@@ -36,7 +36,7 @@ from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.runtime.allocator import peak_memory
 from registry.type_aliases import Array
-from zoo.benchmark.processes import Checkout
+from tools.benchmarks.processes import Checkout
 from zoo.training.scoring_memory import estimate_growth
 
 FIT_FRAMES = 800_000

@@ -10,7 +10,7 @@ from typing import Any
 from zoo.errors import FormatTooNewError, IntegrityError, PublishRefusedError
 from zoo.package.strict_json import NULL, NUMBER, TEXT, validate_schema
 
-LIBRARY_VERSION = "0.10.0"  # the version in pyproject.toml
+LIBRARY_VERSION = "0.11.0"  # the version in pyproject.toml
 FORMAT = "keypoint-zoo"
 FORMAT_VERSION = 1
 # of a config.json with ``backbones``; other packages stay readable for libraries without them

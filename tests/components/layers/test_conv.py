@@ -18,7 +18,7 @@ from registry.data.loader import to_batch
 from registry.training.memory.activation_checkpoint import enable_checkpointing, iter_blocks
 from registry.training.memory.rematerialize import Rematerializer
 from tests.support.runs import write_config
-from zoo.benchmark.step_server import StepServer
+from tools.benchmarks.step_server import StepServer
 
 
 def plain(x, weight, bias):

@@ -165,7 +165,7 @@ def test_a_config_without_training_becomes_a_run_unless_a_part_needs_it(tmp_path
     assert zoo.load(run).flow.patch_size == 6
     assert main(["publish", str(run), "--license", "mit", "--out", str(tmp_path / "package")]) == 0
     assert zoo.load(tmp_path / "package").flow.patch_size == 6
-    assert main(["export", str(run), "--format", "torchscript", "--out", str(tmp_path / "a.pt")])
+    assert main(["export", str(run), "--format", "onnx", "--out", str(tmp_path / "a.onnx")])
     assert "an exported graph cannot hold" in capsys.readouterr().err
     with pytest.raises(ValueError, match="Leave out --absolute"):
         zoo.load(run).animator(torch.rand(3, 32, 32))

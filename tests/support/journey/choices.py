@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, fields
 from functools import partial
 
-import torch
 from hypothesis import strategies as st
 
 from tests.support.journey import recordings
@@ -28,12 +27,6 @@ LAYOUTS = {
     "prepared video": partial(recordings.as_prepared_set, layout=recordings.as_video),
     "prepared by a finder": recordings.as_set_with_masks,
 }
-EXPORTS = {  # format -> suffix, and how a program without this library reads the file
-    "torchscript": (".pt", lambda file: torch.jit.load(file)),
-    "torch_export": (".pt2", lambda file: torch.export.load(file).module()),
-}
-# Tracing is several times as fast, but newer versions of torch lack it.
-FAST_EXPORT = "torchscript" if hasattr(getattr(torch, "jit", None), "trace") else "torch_export"
 
 # field of Journey -> its values; one that is repeated is drawn more often
 CHOICES = {
@@ -48,7 +41,6 @@ CHOICES = {
     "has_test_set": [False, True],
     "frames_test_set": [False, True],
     "measures_images": [True, False],
-    "export": [*[FAST_EXPORT] * 5, "torch_export"],
     "exports_renderer": [False, False, True],
 }
 
@@ -68,7 +60,6 @@ class Journey:
     has_test_set: bool = False
     frames_test_set: bool = False  # the framing is also set for the test set, even an absent one
     measures_images: bool = True
-    export: str = FAST_EXPORT
     exports_renderer: bool = False  # if the method has one
 
     def __repr__(self):

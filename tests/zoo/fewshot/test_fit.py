@@ -76,15 +76,15 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert main([*args, "--json"]) == 0
     monkeypatch.chdir("/")  # a model keeps its names wherever it is used
     result = json.loads(capsys.readouterr().out)
-    assert (result["names"], result["frames"]) == (list(NAMES), 8)
+    assert (result["keypoint_names"], result["num_labelled_frames"]) == (list(NAMES), 8)
     model = zoo.load(out)
     assert model.keypoints["names"] == list(NAMES)
     assert model.keypoints["semantics"] == "annotated"
     [row] = json.loads((out / "metrics.json").read_text())
-    assert result["measured"] == row["value"]
+    assert result["cross_validation_error"] == row["value"]
     gain = 1.5**-0.3  # from half as many labels again
-    assert result["interval"] == pytest.approx([gain * end for end in row["interval"]])
-    assert 0 < result["with_more"] < result["share"]
+    assert result["confidence_interval"] == pytest.approx([gain * end for end in row["interval"]])
+    assert 0 < result["error_with_more_labels"] < result["expected_error"]
     assert result["held_out"] == "frames"
     # how far the models are off in the frames that they do not know, by hand
     store, off = FrameStore(data, 32), {}
@@ -101,11 +101,11 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert off.keys() == labelled.keys()
     errors = np.stack(list(off.values()))
     mean_error, each = np.nanmean(errors, axis=1).mean(), np.nanmean(errors, axis=0)
-    assert result["share"] == pytest.approx(gain * mean_error, rel=1e-4)
+    assert result["expected_error"] == pytest.approx(gain * mean_error, rel=1e-4)
     side = store.window(0, 0)[2]  # of all crops, in pixels of the recording
     shrunk = gain * np.sqrt(mean_error * each)
-    np.testing.assert_allclose(result["error"], shrunk / 100 * side, rtol=1e-4)
-    assert row["baselines"]["ridge_pixels"] >= result["simple"][1] > 0
+    np.testing.assert_allclose(result["keypoint_errors_px"], shrunk / 100 * side, rtol=1e-4)
+    assert row["baselines"]["ridge_pixels"] >= result["best_baseline"][1] > 0
     learned = (out / "trials" / "first_all" / "learned.csv").read_text()
     assert {*(data / "points.csv").read_text().splitlines()} < {*learned.splitlines()}  # and tracks
     more = AnnotationSession(data, NAMES, 4, str(out))  # its guesses, to be corrected
@@ -147,7 +147,12 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
     assert main([*args, "--model", "factorized-puppets", "--json"]) == 0
     result = json.loads(capsys.readouterr().out)
     assert result["folder"] == str(out / "ridge")
-    assert result["share"] == result["methods"]["ridge"] < 0.5 < result["methods"]["heatmaps"]
+    assert (
+        result["expected_error"]
+        == result["method_errors"]["ridge"]
+        < 0.5
+        < result["method_errors"]["heatmaps"]
+    )
     assert main([*args, "--model", "factorized-puppets"]) == 0  # again, in words
     assert f"predict {out / 'ridge'} YOUR_VIDEO --crop --out" in capsys.readouterr().out
     assert main(["publish", result["folder"], "--license", "mit"]) == 0

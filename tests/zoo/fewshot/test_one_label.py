@@ -174,7 +174,11 @@ def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     printed = capsys.readouterr()
     result = json.loads(printed.out)
     assert "no frame has the point hidden" in printed.err
-    assert (result["frames"], result["share"], result["error"]) == (1, None, [None] * 3)
+    assert (
+        result["num_labelled_frames"],
+        result["expected_error"],
+        result["keypoint_errors_px"],
+    ) == (1, None, [None] * 3)
     assert not (out / "metrics.json").exists()
     assert (data / "points.csv").read_bytes() == labels
     assert learned_frames(out) == {"clip/000020"}  # so that later labels can test it

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
@@ -12,7 +11,7 @@ from torch import nn
 
 import zoo
 from components.data.media.video_writer import write_video
-from components.layers import acceleration, onnx_graph
+from components.layers import acceleration
 from components.layers.acceleration import OnnxNetwork
 from components.layers.networks.light_unet import LightUNet
 from zoo.inference.chain.backend import accelerate
@@ -152,13 +151,3 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
     np.testing.assert_array_equal(resumed.xy, whole.xy)
 
     assert Predictor(model, amp=True).make_chain(LENGTH).pose.model is model
-
-
-def test_the_schema_is_that_of_onnx_without_importing_it(monkeypatch):
-    import onnx
-
-    monkeypatch.delitem(sys.modules, "onnx.onnx_ml_pb2")
-    schema = onnx_graph._load_schema.__wrapped__()
-    assert "onnx.onnx_ml_pb2" not in sys.modules
-    written = schema.ModelProto(ir_version=9, producer_name="test").SerializeToString()
-    assert onnx.load_from_string(written) == onnx.ModelProto(ir_version=9, producer_name="test")

@@ -127,7 +127,7 @@ def test_what_is_known_of_an_entry_prints_in_a_few_lines(folder):
 @pytest.mark.promise("Nothing is left over")
 @pytest.mark.slow
 def test_doctor_finds_and_removes_what_killed_writers_left(registered):
-    left = registered / "bundled" / ".tiny.999999999-0123abcd.staging"
+    left = registered / "bundled" / ".tiny.0123abcd.staging"
     left.mkdir()
     assert f"left over: {left}" in zoo.doctor(cache_dir=registered)
     assert left.exists()
@@ -156,7 +156,6 @@ def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, reg
         run / "panels" / ".0000006.89abcdef.part.png",
         run / ".claim",
         top / ".demo.01234567.staging" / "config.json",
-        top / ".demo.999999999-01234567.staging" / "config.json",  # of a former version
         run / "20260101_120000" / "20260101_120000.log",
         run / "20260101_120000" / "vis_data" / "config.py",
     ]
@@ -167,7 +166,7 @@ def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, reg
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("" if path.name[:4] in ("2026", ".cla") else "content")
     (run / "20250101_120000" / "vis_data").mkdir()
-    actual = {*dead[:3], *(path.parent for path in dead[3:6]), old}
+    actual = {*dead[:3], *(path.parent for path in dead[3:5]), old}
     with exclusive_lock(top / ".live.claim"), atomic_write(run / "best.pth") as writing:
         writing.write_text("half")
         message = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]

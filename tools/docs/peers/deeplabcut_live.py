@@ -1,4 +1,4 @@
-"""Run DeepLabCut-Live on a video, as a peer for ``keypoint-zoo benchmark commands --peer``.
+"""Run DeepLabCut-Live on a video, as a peer for ``tools/benchmark.py commands --peer``.
 
 Run it in an environment of its own, with ``pip install 'deeplabcut-live[pytorch]'``:
 

@@ -1,4 +1,4 @@
-"""Run MediaPipe Pose on videos, as a peer for ``keypoint-zoo benchmark commands --peer``.
+"""Run MediaPipe Pose on videos, as a peer for ``tools/benchmark.py commands --peer``.
 
 Run it in an environment of its own, with ``pip install mediapipe==0.10.14``, whose wheel has the
 model of the middle size:

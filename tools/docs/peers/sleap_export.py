@@ -1,4 +1,4 @@
-"""Export a model of sleap-nn to ONNX, as a peer for ``keypoint-zoo benchmark commands --peer``.
+"""Export a model of sleap-nn to ONNX, as a peer for ``tools/benchmark.py commands --peer``.
 
 Run it in an environment of its own, with ``pip install 'sleap-nn[export]'``:
 

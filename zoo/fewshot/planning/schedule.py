@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
+from components.data.formats.text import read_text
 from registry.errors import ConfigError
 from registry.io.atomic import write_json
 from registry.runtime.device import select_device
@@ -124,7 +125,7 @@ class Schedule:
             ConfigError: it is missing, or holds something else.
         """
         try:
-            values = json.loads(file.read_text(encoding="utf-8-sig"))
+            values = json.loads(read_text(file))
             values["stages"] = [Stage(**stage) for stage in values["stages"]]
             values["history"] = [StageScores(**each) for each in values.get("history", ())]
             schedule = cls(**values)

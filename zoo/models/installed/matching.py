@@ -142,7 +142,8 @@ def _compare_with_entry(
         }
         model = {key: signature["model"].get(key) for key in expected["model"]}
         signature = {**signature, "model": model}
-    return _find_differences(signature, expected, ignored)
+    # fit measures the calibration of the scores, so no config can state it
+    return _find_differences(signature, expected, [*ignored, "model.calibration"])
 
 
 def _load_entry_config(entry: Entry, model: Mapping[str, Any]) -> dict[str, Any]:
