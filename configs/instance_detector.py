@@ -1,8 +1,8 @@
 """A detector of the animals in whole frames, learned from a few labelled frames; CPU is enough.
 
 After Zhou et al., Objects as Points, 2019: a small U-Net predicts a heatmap of centres and a map of
-sizes. keypoint-zoo fit trains it as a part of named_ensemble, and sets crop_sides, input_side and
-single from the labels. About one minute on one core.
+sizes. keypoint-zoo fit trains it as a part of named_ensemble_v2, and sets crop_sides, input_side
+and single from the labels. About one minute on one core.
 Expects data/instances/instances.json: a COCO file with a box around each animal, beside its images.
 """
 

@@ -1,7 +1,7 @@
 """Your own keypoints from a few labelled frames, by a head on DINOv2's features; CPU is enough.
 
 No paper: the features tell the parts of an animal apart, and a shallow network on the pixels places
-them within a patch. keypoint-zoo fit trains it as a part of named_ensemble. It downloads
+them within a patch. keypoint-zoo fit trains it as a part of named_ensemble_v2. It downloads
 DINOv2-small (88 MB) once, and takes about two minutes on one core.
 Expects data/labelled, as named_frames does, and takes the same variables.
 """

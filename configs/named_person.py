@@ -1,11 +1,12 @@
-"""People in photographs and videos, learned from figures that are drawn in recorded poses.
+"""The first stage of named_person_v2, learned from figures that are drawn in recorded poses.
 
 No paper. This recipe joins two networks for the joints and a detector, which its train.init trains.
-Its own data.train are further generated crops, which calibrate the scores.
+Its own data.train are further generated crops, which calibrate the scores. It labels the real
+people from whom named_person_v2 learns.
 Expects data/mocap, which data_command writes before it trains this config.
 """
 
-data_command = "python tools/zoo/make_entry.py named-person RECORDINGS --work ."
+data_command = "python tools/zoo/make_entry.py named-person-v2 RECORDINGS --work ."
 num_landmarks = 14
 rotation = 20  # degrees, of the crops on which the small network learns
 keypoint_names = ()  # by default, those of data.train

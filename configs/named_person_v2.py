@@ -1,17 +1,15 @@
 """People who stand, sit, lie or are cut off: named_person goes on learning.
 
-All three networks start from the bundled named-person.
+All three networks start from those of named_person, which are trained first.
 Expects data/mocap, which data_command writes before it trains this config.
 """
 
 _base_ = "named_person.py"
 
-data_command = "python tools/zoo/make_entry.py named-person-v2 RECORDINGS --work ."
-
 model = dict(
     feature_weight=1.0,  # the network on the pixels adds time, and on real people no accuracy
     predict_thresholds=dict(
-        # The detector scores real people lower than its predecessor does, but clutter far lower.
+        # The detector scores real people lower than named_person's does, but clutter far lower.
         min_expected_score=0.12,
         min_instance_score=0.15,
         min_presence=0.15,

@@ -1,11 +1,12 @@
-"""Mice and rats from above, learned from generated rodents and from model-labelled real mice.
+"""The first stage of named_rodent_v2, learned from generated rodents and model-labelled mice.
 
 No paper. This recipe joins a keypoint network and a detector, which its train.init trains. Its own
-data.train are further generated crops, which calibrate the scores.
+data.train are further generated crops, which calibrate the scores. It labels the real mice from
+which named_rodent_v2 learns.
 Expects data/rodents, which data_command writes before it trains this config.
 """
 
-data_command = "python tools/zoo/make_entry.py named-rodent RECORDINGS --work ."
+data_command = "python tools/zoo/make_entry.py named-rodent-v2 RECORDINGS --work ."
 presence_frames = None  # a COCO file with some empty frames, which calibrates min_presence
 typical_side = 2.4 * 72  # of a crop in a user's frame
 input_side = 2.4 * 24  # the same in the detector's input

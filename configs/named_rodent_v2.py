@@ -1,8 +1,9 @@
 """Mice and rats from above, also on bedding and with implants: named_rodent goes on learning.
 
-Both networks start from the bundled named-rodent.
-Expects data/rodents_v2, which data_command writes from generated rodents, and from the real mice
-if their recordings are in that folder. This copies them there first, and also trains and publishes:
+Both networks start from those of named_rodent, which are trained first.
+Expects data/rodents and data/rodents_v2, which data_command writes from generated rodents, and from
+the real mice if their recordings are in the second folder. This copies them there first, and also
+trains and publishes:
 python tools/zoo/make_entry.py named-rodent-v2 RECORDINGS
 """
 

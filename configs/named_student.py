@@ -1,8 +1,8 @@
 """The recipe of keypoint-zoo fit for a video with masks of one subject: one fast network.
 
 No paper. It is the network of discovery_student.py, which also finds and masks its subject, and
-named_student_frames.py trains it. named_ensemble.py and named_ensemble_v2.py explain the
-variables. Ten labels take about four minutes on one core.
+named_student_frames.py trains it. named_ensemble_v2.py explains the variables.
+Ten labels take about four minutes on one core.
 """
 
 # keypoint-zoo fit derives these from the labels, unless you change them.

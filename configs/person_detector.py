@@ -1,7 +1,7 @@
 """The detector of the models of people, learned from drawn figures alone.
 
 After Zhou et al., Objects as Points, 2019. With its backbone frozen, it carries to photographs.
-Expects data/mocap/frames, from python tools/zoo/make_entry.py named-person RECORDINGS.
+Expects data/mocap/frames, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
 
 image_size = 160  # of the patches that are cut from the frames in training

@@ -1,7 +1,7 @@
 """The detector of named_person, which goes on with clutter and with model-labelled real rooms.
 
 After figures alone, it takes much of a real scene for people.
-Expects data/mocap/hard_frames, from python tools/zoo/make_entry.py named-person RECORDINGS.
+Expects data/mocap/hard_frames, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
 
 _base_ = "person_detector.py"

@@ -1,4 +1,4 @@
-"""The detector of named_person_v2, which goes on from that of named-person.
+"""The detector of named_person_v2, which goes on from person_detector_hard.
 
 Expects data/mocap/v2_frames, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
@@ -21,7 +21,7 @@ data = dict(
     ],
 )
 train = dict(
-    init=dict(detector="named-person:instance_detector"),
+    init=dict(detector="person_detector_hard"),
     iterations=1200,
     lr=0.005,
     lr_factors=((0, 0.02), (50, 1.0), (400, 1.0), (1200, 0.01)),

@@ -1,7 +1,7 @@
 """The head on DINOv2's features of named_person, learned from drawn figures.
 
 No paper: the model of mocap_figures, on stored crops as a detector would cut them.
-Expects data/mocap/crops, from python tools/zoo/make_entry.py named-person RECORDINGS.
+Expects data/mocap/crops, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
 
 image_size = 256

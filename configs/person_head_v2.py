@@ -1,4 +1,4 @@
-"""The head on DINOv2's features of named_person_v2, which goes on from that of named-person.
+"""The head on DINOv2's features of named_person_v2, which goes on from person_head.
 
 Expects data/mocap/v2_crops, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
@@ -12,7 +12,7 @@ model = dict(num_views=num_figures)
 losses = dict(hidden=dict(probabilities=(0.0,) * 14))
 data = dict(train=dict(root="data/mocap/v2_crops"))
 train = dict(
-    init=dict(encoder="named-person:feature_encoder"),
+    init=dict(encoder="person_head"),
     iterations=1200,
     lr=0.0015,
     lr_factors=((0, 0.02), (50, 1.0), (400, 1.0), (1200, 0.01)),

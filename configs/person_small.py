@@ -1,7 +1,7 @@
 """The network on the pixels of named_person, with which distill and fit go on.
 
 No paper: a U-Net on a pretrained ResNet-18, learned from drawn figures. It sees no photograph.
-Expects data/mocap/crops, from python tools/zoo/make_entry.py named-person RECORDINGS.
+Expects data/mocap/crops, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
 
 image_size = 128

@@ -1,4 +1,4 @@
-"""The network on the pixels of named_person_v2, which goes on from that of named-person.
+"""The network on the pixels of named_person_v2, which goes on from person_small.
 
 Expects data/mocap/v2_crops, from python tools/zoo/make_entry.py named-person-v2 RECORDINGS.
 """
@@ -9,7 +9,7 @@ _base_ = "person_small.py"
 losses = dict(hidden=dict(probabilities=(0.0,) * 14))
 data = dict(train=dict(root="data/mocap/v2_crops"))
 train = dict(
-    init=dict(encoder="named-person"),
+    init=dict(encoder="person_small"),
     iterations=90,
     lr=0.002,
     lr_factors=((0, 0.02), (15, 1.0), (30, 1.0), (90, 0.01)),

@@ -1,7 +1,8 @@
 """The detector of the rodent models, learned from generated rodents alone.
 
 After Zhou et al., Objects as Points, 2019. An animal's box is its crop, of 2.4 body lengths.
-Expects data/rodents/generated_frames, from python tools/zoo/make_entry.py named-rodent RECORDINGS.
+Expects data/rodents/generated_frames, from
+python tools/zoo/make_entry.py named-rodent-v2 RECORDINGS.
 """
 
 image_size = 128  # of the patches that are cut from the frames in training

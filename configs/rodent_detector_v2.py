@@ -7,7 +7,7 @@ _base_ = "rodent_detector_generated.py"
 
 data = dict(train=dict(annotations="data/rodents_v2/frames/instances.json"))
 train = dict(
-    init=dict(detector="named-rodent:instance_detector"),
+    init=dict(detector="rodent_detector_mixed"),
     iterations=7000,
     lr_factors=((0, 0.02), (50, 1.0), (2333, 1.0), (7000, 0.01)),
 )

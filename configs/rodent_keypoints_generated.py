@@ -2,7 +2,8 @@
 
 No paper: a small U-Net on crops of 2.4 body lengths. Crops without an animal have their points
 outside the image, and teach it low scores. rodent_labeller joins it with a detector.
-Expects data/rodents/generated_crops, from python tools/zoo/make_entry.py named-rodent RECORDINGS.
+Expects data/rodents/generated_crops, from
+python tools/zoo/make_entry.py named-rodent-v2 RECORDINGS.
 """
 
 image_size = 128

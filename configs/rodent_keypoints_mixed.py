@@ -1,6 +1,6 @@
 """The keypoint network of named_rodent, which goes on with model-labelled real mice.
 
-Expects data/rodents/crops, from python tools/zoo/make_entry.py named-rodent RECORDINGS.
+Expects data/rodents/crops, from python tools/zoo/make_entry.py named-rodent-v2 RECORDINGS.
 """
 
 _base_ = "rodent_keypoints_generated.py"

@@ -7,7 +7,7 @@ _base_ = "rodent_keypoints_generated.py"
 
 data = dict(train=dict(root="data/rodents_v2/crops"))
 train = dict(
-    init=dict(encoder="named-rodent"),
+    init=dict(encoder="rodent_keypoints_mixed"),
     iterations=14000,
     lr_factors=((0, 0.02), (50, 1.0), (4666, 1.0), (14000, 0.01)),
 )

@@ -35,17 +35,12 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     download: tuple[str, ...] = ()  # addresses of the authors' checkpoint, if they released one
     origin: str = ""  # of weights that are installed, or in the user's Hub namespace
     scope: str = ""  # how far the weights carry: one of index_file.SCOPES, if stated
-    unseen_results: tuple[dict[str, Any], ...] = ()  # its weights' scores, as paper_results
-    # its config's scores, with their command; the `interval` of several runs is their range
-    recipe_results: tuple[dict[str, Any], ...] = ()
     checkpoint: Mapping[str, Any] = {}  # the authors' file; see index_file.CHECKPOINT_SCHEMA
     method: str = ""  # what ``list --method`` takes
     kind: str = ""  # one of zoo.catalog.method.KINDS, if stated
     subject: str = ""  # what a model for users' recordings does, in a few words
-    superseded_by: str = ""  # the entry to use instead
     part_of: str = ""  # for a stage, an entry that starts from it
     scores: tuple[dict[str, Any], ...] = ()  # on benchmarks; see zoo.catalog.scores
-    fault: str = ""  # what it advertises and fails at; loading it says so
     finder: str = ""  # the subject finder for ``--crop``, if its package records none
 
     def __repr__(self) -> str:

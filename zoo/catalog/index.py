@@ -24,9 +24,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from zoo._compat.tables import ENTRIES, LATER_ENTRIES
 from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.catalog.entry import Entry as Entry
+from zoo.catalog.former import describe_former, is_former
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
 from zoo.catalog.method import Method
 from zoo.errors import FormerNameWarning, PluginError, UnknownEntryError, ZooError
@@ -44,15 +44,8 @@ def all_entries() -> dict[str, Entry]:
     """Return all entries by name: built-in ones, then those of plugins, then registered ones."""
     entries: dict[str, Entry] = {}
     for index in _all_indices():
-        free = {name: row for name, row in index.entries.items() if not _is_taken(name, entries)}
-        entries = index.entries | entries | free
+        entries |= {name: row for name, row in index.entries.items() if name not in entries}
     return entries
-
-
-def _is_taken(name: str, entries: dict[str, Entry]) -> bool:
-    if name not in entries:
-        return False
-    return name not in LATER_ENTRIES or entries[name].provider != BUILTIN_PROVIDER
 
 
 def all_methods() -> dict[str, Method]:
@@ -64,7 +57,7 @@ def all_methods() -> dict[str, Method]:
 
 
 def find_entry(name: str) -> Entry:
-    """Return the entry of that name; a former name works with a ``DeprecationWarning``.
+    """Return the entry of that name; an alias works with a ``DeprecationWarning``.
 
     Raises:
         UnknownEntryError: it does not exist; similar names are suggested.
@@ -72,9 +65,6 @@ def find_entry(name: str) -> Entry:
     entries = all_entries()
     if name in entries:
         return entries[name]
-    if name in ENTRIES:
-        successor, options = ENTRIES[name]
-        return entries[successor]._replace(options={**entries[successor].options, **options})
     for index in _all_indices():
         if name in index.aliases:
             new_name, until = index.aliases[name]
@@ -83,6 +73,8 @@ def find_entry(name: str) -> Entry:
             )
             warn_at_caller("former_name", message, FormerNameWarning)
             return index.entries[new_name]
+    if is_former(name):
+        raise UnknownEntryError(describe_former(name))
     import difflib
 
     normalized = name[:99].lower().replace("_", "-")
@@ -105,12 +97,8 @@ def find_entry(name: str) -> Entry:
 
 
 def is_known(name: str) -> bool:
-    """Return whether ``name`` is the name, or a former name, of an entry."""
-    return (
-        name in all_entries()
-        or name in ENTRIES
-        or any(name in index.aliases for index in _all_indices())
-    )
+    """Return whether ``name`` is the name, or an alias, of an entry."""
+    return name in all_entries() or any(name in index.aliases for index in _all_indices())
 
 
 def plugin_problems() -> list[str]:
@@ -132,7 +120,7 @@ def register_index(source: str | Path) -> None:
         raise PluginError(f"the index {file} cannot be read: {describe_error(error)}") from error
     for other in _all_indices():
         for name in index.entries if other.provider != index.provider else ():
-            if _is_taken(name, other.entries):
+            if name in other.entries:
                 raise PluginError(f"{file}: '{name}' is already an entry of {other.provider}.")
     _registered[file] = index
 
@@ -175,7 +163,7 @@ def _plugin_indices() -> tuple[list[Index], list[str], list[str]]:
             )
             continue
         for other in (_builtin_index(), *indices):
-            taken = (name for name in index.entries if _is_taken(name, other.entries))
+            taken = (name for name in index.entries if name in other.entries)
             if duplicates := ", ".join(sorted(taken)):
                 conflict = f"{other.provider} and {provider} both have {duplicates}"
                 shadowed.append(f"{conflict}; that of {other.provider} is used.")

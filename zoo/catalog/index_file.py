@@ -19,7 +19,6 @@ which the authors offer a checkpoint for ``converter``. ``scope`` says how far t
 
 ``method`` and the ``benchmark`` of each of the ``scores`` are described under ``methods`` and
 ``benchmarks``, in the same index or in the built-in one. ``paper`` defaults to that of the method.
-``unseen_results`` and ``recipe_results`` follow from the ``scores``, unless a row states them.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ from typing import Any, NamedTuple
 
 from zoo.catalog.entry import Entry
 from zoo.catalog.method import KINDS, Method
-from zoo.catalog.scores import BENCHMARK_SCHEMA, SCORE_SCHEMA, as_result, join_benchmarks
+from zoo.catalog.scores import BENCHMARK_SCHEMA, SCORE_SCHEMA, join_benchmarks
 from zoo.errors import IntegrityError, ZooError, escape_control_characters
 from zoo.package import schema, strict_json
 from zoo.package.strict_json import NULL, NUMBER, TEXT
@@ -65,11 +64,9 @@ ROW_SCHEMA = {
     "download?": [TEXT],
     "checkpoint?": CHECKPOINT_SCHEMA,
     "scope?": TEXT,
-    "unseen_results?": [PAPER_RESULT_SCHEMA],
-    "recipe_results?": [{**PAPER_RESULT_SCHEMA, "interval": [NUMBER], "command": TEXT}],
-    **dict.fromkeys(("method?", "kind?", "subject?", "superseded_by?", "part_of?"), TEXT),
+    **dict.fromkeys(("method?", "kind?", "subject?", "part_of?"), TEXT),
     "scores?": [SCORE_SCHEMA],
-    **dict.fromkeys(("fault?", "finder?"), TEXT),
+    "finder?": TEXT,
 }
 METHOD_SCHEMA = {"title": TEXT, **{f"{key}?": TEXT for key in Method._field_defaults}}
 ALIAS_SCHEMA = {"to": TEXT, "until": TEXT}
@@ -132,13 +129,8 @@ def _complete_row(
             f"{where}: there is no method {row['method']!r}. Describe it under 'methods'."
         )
     scores = join_benchmarks(row.get("scores", ()), benchmarks, where)
-    defaults: dict[str, Any] = {"paper": methods[row["method"]].paper if "method" in row else ""}
-    results = (as_result(score) for score in scores if "model" not in score)
-    if "package" in row or "repo_id" in row:
-        defaults["unseen_results"] = results
-    else:
-        defaults["recipe_results"] = (r for r in results if {"command", "interval"} <= r.keys())
-    return {**defaults, **row, "scores": scores}
+    paper = methods[row["method"]].paper if "method" in row else ""
+    return {"paper": paper, **row, "scores": scores}
 
 
 def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -> Entry:
@@ -151,7 +143,7 @@ def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -
     if row.get("scope", SCOPES[0]) not in SCOPES:
         raise IntegrityError(f"{where}: scope {row['scope']!r} must be one of {', '.join(SCOPES)}.")
     attributes = {key: value for key, value in row.items() if key not in ("package", "config")}
-    for key in ("paper_results", "unseen_results", "recipe_results", "download"):
+    for key in ("paper_results", "download"):
         attributes[key] = tuple(row.get(key, ()))
     if "package" in row:
         relative_path = PurePosixPath(row["package"])

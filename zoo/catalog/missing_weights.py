@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
+from zoo.catalog.former import describe_former, was_bundled
 from zoo.catalog.index import all_entries
 from zoo.catalog.index_file import SCOPES
 from zoo.catalog.subjects import STAND_INS
@@ -59,7 +60,6 @@ def find_nearest_with_weights(entry: Entry) -> Entry | None:
     def closeness(other: Entry) -> tuple[bool, ...]:
         return (
             other.method == entry.method,
-            not other.superseded_by,
             bool({*words} & {*other.name.split("-")[1:]}),
             is_of_people == other.dataset.startswith(DATASETS_OF_PEOPLE),
             other.scope == SCOPES[-1],
@@ -78,6 +78,8 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
         entry: the row of the index.
         searched: why the user's Hub namespace gave none; empty if there is no namespace.
     """
+    if was_bundled(entry):
+        return describe_former(entry.name)
     from registry.runtime import shell  # here, as importing registry loads mmengine
 
     name, options = entry.name, []

@@ -46,11 +46,6 @@ def is_tested_elsewhere(entry: Entry) -> bool:
     return entry.scope == SCOPES[-1]
 
 
-def is_recommended(entry: Entry) -> bool:
-    """Return whether a model is the one to use on the recordings of its subject."""
-    return is_tested_elsewhere(entry) and not entry.superseded_by
-
-
 def describe_scope(entry: Entry) -> str:
     """Return how far a model's weights carry; '' if it does not say."""
     # The stored value would suggest that those labs have made the tests.

@@ -79,14 +79,3 @@ def describe_runs(score: Mapping[str, Any]) -> str:
     if "range" in score:
         text += ": {} to {}".format(*score["range"])
     return text
-
-
-def as_result(score: Score) -> dict[str, Any]:
-    """Return a score as a row of ``Entry.unseen_results`` or ``Entry.recipe_results``."""
-    keys = ("dataset", "metric", "unit", "value", "runs", "range", "interval", "command")
-    result = {key: score[key] for key in keys if key in score}
-    if "range" in score:  # programs expect an interval in every row of `recipe_results`
-        result.setdefault("interval", score["range"])
-    result["setting"] = score.get("setting", score["subset"])
-    result["source"] = score["source"].partition("#")[0]
-    return result

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from zoo.catalog import overview
 from zoo.catalog.entry import Entry
-from zoo.catalog.index import all_entries, is_known
+from zoo.catalog.former import describe_former, was_bundled
+from zoo.catalog.index import is_known
 from zoo.catalog.method import KINDS
 from zoo.catalog.missing_weights import convert_command, pull_command
 from zoo.catalog.scores import describe_runs
@@ -57,7 +58,10 @@ def run(ref: str, namespace: str | None = None) -> CommandResult:
             rows += format_table(_paper_rows(details.entry.paper_results), indent=2)
         if rows:
             lines += ["", f"{title}:", *(f"  {line}" for line in rows)]
-    lines += _format_benchmarks(details.entry)
+    entry = details.entry
+    lines += _format_benchmarks(entry)
+    if entry.weights == "none" and was_bundled(entry):
+        lines += ["", describe_former(entry.name)]
     return CommandResult({**to_json(details), "results": results}, lines)
 
 
@@ -65,8 +69,6 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     """Yield what is known about an entry besides its results, as name and value."""
     entry, config = details.entry, details.config
     licence = f" ({entry.data_licence})" if entry.data_licence else ""
-    yield "superseded by", entry.superseded_by
-    yield "fault", entry.fault and f"It {entry.fault}"
     yield "run", overview.run_command(entry) if overview.is_tested_elsewhere(entry) else ""
     yield "method", entry.method
     yield "kind", f"{entry.kind} ({KINDS[entry.kind]})" if entry.kind else ""
@@ -148,29 +150,19 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
 
 
 def _format_benchmarks(entry: Entry) -> Iterator[str]:
-    """Yield an entry's scores on benchmarks, beside baselines and its other versions."""
-    if not entry.scores:  # an index may state these rows instead
-        results = [*entry.unseen_results, *entry.recipe_results]
-        yield from ("", "Scores on benchmarks:") if results else ()
-        yield from (f"  {line}" for line in format_table(_paper_rows(results), indent=2))
-        yield from (f"  {row['command']}" for row in entry.recipe_results)
-        return
-    versions = [
-        other
-        for other in all_entries().values()
-        if other.superseded_by == entry.name or other.name == entry.superseded_by
-    ]
-    yield from ("", "Scores on benchmarks:")
+    """Yield an entry's scores on benchmarks, beside the baselines."""
+    if entry.scores:
+        yield from ("", "Scores on benchmarks:")
     for name, first in {score["benchmark"]: score for score in entry.scores}.items():
         direction = "higher" if first["higher_is_better"] else "lower"
         yield f"  {first['dataset']}, {first['subset']}"
         yield f"    {overview.describe_metric(first)}; {direction} is better; see {first['source']}"
-        scores = [(e, s) for e in (entry, *versions) for s in e.scores if s["benchmark"] == name]
-        rows = [_describe_score(*pair) for pair in scores]
-        baselines = {key: v for _, score in scores for key, v in score["baselines"].items()}
+        scores = [score for score in entry.scores if score["benchmark"] == name]
+        rows = [_describe_score(entry, score) for score in scores]
+        baselines = {key: v for score in scores for key, v in score["baselines"].items()}
         rows += [(f"baseline: {key}", format_number(v), "") for key, v in baselines.items()]
         yield from (f"    {line}" for line in format_table(rows, indent=4))
-        yield from (f"    {score['command']}" for _, score in scores if "command" in score)
+        yield from (f"    {score['command']}" for score in scores if "command" in score)
 
 
 def _describe_score(entry: Entry, score: Mapping[str, Any]) -> tuple[str, str, str]:

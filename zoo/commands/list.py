@@ -107,7 +107,7 @@ def _format_configs() -> Iterator[str]:
 def _format_models(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield the recommended models with their commands, and the weights that the user has added."""
     rows = []
-    models = list(filter(overview.is_recommended, entries))
+    models = list(filter(overview.is_tested_elsewhere, entries))
     for entry in models:
         rows += [(entry.name, entry.subject or entry.summary), ("", overview.run_command(entry))]
     yield "Trained models for your recordings:"
@@ -145,8 +145,6 @@ def _format_method(method: Method, entries: Sequence[Entry]) -> Iterator[str]:
 def _format_summary(entry: Entry, name_width: int) -> list[str]:
     """Return an entry's name beside its summary, and what weights it has."""
     notes = [entry.summary]
-    if entry.superseded_by:
-        notes.append(f"Superseded by {entry.superseded_by}.")
     if weights := overview.describe_weights(entry):
         facts = filter(None, (weights, overview.describe_scope(entry)))
         notes.append(f"Weights: {', '.join(facts)}.")
@@ -160,11 +158,13 @@ def _format_summary(entry: Entry, name_width: int) -> list[str]:
 
 def _format_entries(entries: Sequence[Entry]) -> list[str]:
     """Return a table with one row per entry, those with weights first."""
-    entries = sorted(entries, key=lambda e: (e.weights == "none", not overview.is_recommended(e)))
+    entries = sorted(
+        entries, key=lambda e: (e.weights == "none", not overview.is_tested_elsewhere(e))
+    )
     columns = {
         "name": [entry.name for entry in entries],
         "method": [entry.method for entry in entries],
-        "kind": ["superseded" if entry.superseded_by else entry.kind for entry in entries],
+        "kind": [entry.kind for entry in entries],
         "task": [entry.task for entry in entries],
         "dataset": [entry.dataset for entry in entries],
         "weights": [overview.describe_weights(entry) or "none" for entry in entries],

@@ -10,9 +10,17 @@ from typing import Literal
 
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
+from zoo.catalog.former import describe_former, is_former, was_bundled
 from zoo.catalog.missing_weights import no_weights_message
 from zoo.catalog.model_refs import Access, Reference, parse_reference
-from zoo.errors import IntegrityError, NotAPackageError, NoWeightsError, UnknownEntryError, ZooError
+from zoo.errors import (
+    IntegrityError,
+    NotAPackageError,
+    NotCachedError,
+    NoWeightsError,
+    UnknownEntryError,
+    ZooError,
+)
 from zoo.models.installed import matching, store
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
@@ -33,10 +41,15 @@ class LocatedPackage:
 def resolve_reference(
     ref: str | os.PathLike[str], revision: str | None = None, namespace: str | None = None
 ) -> tuple[Reference, Entry | None]:
-    """Return what a reference names, and its index row; None for paths and repositories."""
+    """Return what a reference names, and its index row; None for paths and repositories.
+
+    The name of a former entry has no row, and stands for the user's own weights of that name.
+    """
     reference = parse_reference(ref, revision)
     if reference.kind != "name":
         return reference, None
+    if _has_left(reference.value) and (own := _find_own_weights(reference, namespace)):
+        return own, None
     entry = index.find_entry(reference.value)
     if reference.revision is None or entry.repo_id is not None:
         return reference, entry
@@ -46,6 +59,21 @@ def resolve_reference(
             f"'{reference.revision}'. Leave out the revision."
         )
     return reference, entry
+
+
+def _has_left(name: str) -> bool:
+    """Return whether a name is that of a former entry, and no index has taken it since."""
+    return is_former(name) and not index.is_known(name)
+
+
+def _find_own_weights(reference: Reference, namespace: str | None) -> Reference | None:
+    """Return where a user may keep weights under a name: installed, or in their Hub namespace."""
+    name = reference.value
+    if reference.revision is None and name in store.names():
+        return Reference("dir", str(store.package_folder(name)), None)
+    if owner := store.hub_namespace(namespace):
+        return Reference("hub", f"{owner}/{name}", reference.revision)
+    return None
 
 
 def resolve_weights(ref: str | os.PathLike[str], access: Access) -> tuple[Reference, Entry | None]:
@@ -110,7 +138,13 @@ def locate(
     repo_id, access = resolve_hub_source(reference, entry, access)
     if entry is not None and entry.weights == "none":
         return _download_from_namespace(entry, repo_id, access, weights)
-    package, commit = download_package(repo_id, access, weights=weights)
+    try:
+        package, commit = download_package(repo_id, access, weights=weights)
+    except (UnknownEntryError, NotCachedError) as error:
+        if not (isinstance(ref, str) and _has_left(ref)):
+            raise
+        searched = f"Your Hub namespace was searched: {error}"
+        raise type(error)(f"{describe_former(ref)} {searched}") from error
     if entry is None:
         return LocatedPackage(entry_from_package(package, "hub", repo_id), package, repo_id, commit)
     if reference.revision is None and entry.digest not in (None, package.digest):
@@ -157,7 +191,8 @@ def open_installed(entry: Entry, weights: bool) -> Package:
         package = package_reader.open_package(root, entry.name, weights=weights)
     except ZooError as error:
         raise type(error)(f"{error} {advice}") from error
-    if weights:  # the folder may have been copied by hand, or the entry's config changed
+    # the folder may have been copied by hand, or the entry's config changed
+    if weights and not was_bundled(entry):
         matching.check_package(package, entry, str(root), advice)
     return package
 
@@ -175,7 +210,8 @@ def _download_from_namespace(
             raise
         raise NoWeightsError(no_weights_message(entry, str(error))) from error
     origin = f"hf:{repo_id}@{commit[:8]}"
-    matching.check_package(package, entry, origin, f"To use them anyway, load hf:{repo_id}.")
+    if not was_bundled(entry):  # such a package is calibrated, and so differs from its recipe
+        matching.check_package(package, entry, origin, f"To use them anyway, load hf:{repo_id}.")
     entry = entry._replace(weights="hub", commit=commit, digest=package.digest, origin=origin)
     return LocatedPackage(
         store.with_package_metadata(entry, package.root), package, repo_id, commit

@@ -1,7 +1,4 @@
-"""Warn if a model is given images that it cannot handle, in whichever command.
-
-These are lines on stderr, since a new Python warning would stop a program under ``-W error``.
-"""
+"""Warn if a model is given images that it cannot handle, in whichever command."""
 
 from __future__ import annotations
 

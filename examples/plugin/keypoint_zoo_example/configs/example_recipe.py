@@ -1,7 +1,7 @@
 """A recipe for keypoint-zoo fit with this plugin's backbone, detector and tracker; no download.
 
 keypoint-zoo fit DATA --config FILE runs it, and keypoint-zoo predict then uses the same parts. It
-is named_ensemble of keypoint-zoo with three parts replaced. Its detector needs no training, so
+is named_ensemble_v2 of keypoint-zoo with three parts replaced. Its detector needs no training, so
 train.init names no config for it.
 """
 
