@@ -16,13 +16,11 @@ from registry._compat.configs import translate_key, translate_tree
 from registry._compat.old_records import read_package_framing
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
-from registry.findings import Finding
 from registry.image_size import as_pair
 from registry.io import checkpoint
 from registry.io.run_record import read_framing
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
-from registry.runtime.progress import write_line
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
@@ -230,12 +228,6 @@ def _apply_entry(model: Model) -> None:
     entry, preprocess = model.entry, model.preprocess
     if entry.finder and preprocess is not None and preprocess.finder is None:
         model.preprocess = replace(preprocess, finder={"type": entry.finder})
-    if entry.fault:  # a Python warning would stop a released program under -W error
-        advice = f" Use {entry.superseded_by} instead." if entry.superseded_by else ""
-        message = "{name} {fault}{advice}"
-        write_line(
-            Finding("faulty_model", message, name=entry.name, fault=entry.fault, advice=advice)
-        )
 
 
 def best_device() -> str:

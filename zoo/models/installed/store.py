@@ -97,7 +97,7 @@ def with_installed(entries: Iterable[Entry]) -> list[Entry]:
 def _with_installed_weights(entry: Entry) -> Entry:
     root = package_folder(entry.name)
     entry = entry._replace(weights="installed", folder=root, origin="unknown")
-    entry = entry._replace(scope="", unseen_results=())  # those are of the index's weights
+    entry = entry._replace(scope="")  # that is of the index's weights
     with suppress(OSError, ZooError):
         entry = with_package_metadata(entry, root)
     with suppress(OSError, ZooError, KeyError, TypeError):
