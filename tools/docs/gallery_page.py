@@ -45,14 +45,14 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
     yield f"## {FOR_USE}"
     yield wrap(
         "These models have not learned from the recordings on which they are scored, though some "
-        "of those informed their settings. A superseded model stays for the programs that use it."
+        "of those informed their settings."
     )
-    for entry, config in sorted(groups[FOR_USE], key=lambda item: bool(item[0].superseded_by)):
+    for entry, config in groups[FOR_USE]:
         yield from _model_section(entry, config)
     yield "## About the examples"
     yield wrap(
         "**The remaining models are not meant for your recordings.** Each knows only generated "
-        "data, or the recordings of one rig, and shows what a method can learn on a CPU. For your "
+        "data, and shows what a method can learn on a CPU. For your "
         "own subject, [train a model](../index.md#which-use-is-yours)."
     )
     yield wrap(
@@ -100,9 +100,7 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
         facts["Training data"] = facts.pop("Its source and licence")
     yield f"### {entry.name}"
     yield wrap(markdown(entry.summary))
-    if successor := entry.superseded_by:
-        yield f"**It is superseded by [{successor}](#{successor}).**"
-    elif overview.is_recommended(entry):
+    if overview.is_tested_elsewhere(entry):
         yield f"`{overview.run_command(entry)}`"
     if preview := json.loads((PREVIEWS / "index.json").read_bytes()).get(entry.name):
         yield f"![Outputs of {entry.name}]({PREVIEWS.name}/{entry.name}.webp)"

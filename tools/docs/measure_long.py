@@ -1,7 +1,7 @@
-"""Time the README's journey on a long video, beside an earlier release and MediaPipe Pose.
+"""Time the README's journey on a long video, beside MediaPipe Pose.
 
     python tools/docs/measure_long.py CLIP [--subject BOX] [--boxes CSV] [--seconds 10 600]
-        [--baseline CHECKOUT] [--mediapipe PYTHON]
+        [--mediapipe PYTHON]
 
 Each journey runs in a fresh process on one core, and all times are CPU seconds. Longer recordings
 play CLIP back and forth, and shorter ones are its beginning.
@@ -25,6 +25,7 @@ from typing import Any
 import av
 import cv2
 import numpy as np
+from score_records import choose_work_folder
 
 import zoo
 from components.data.media.video import VideoReader
@@ -33,7 +34,8 @@ from registry.findings import collect_findings
 from zoo.benchmark.processes import Checkout
 
 SCRIPT = Path(__file__).resolve()
-CONFIG, BASELINE_CONFIG = "discovery_student", "discovery_pose"
+ROOT = SCRIPT.parents[2]
+CONFIG = "discovery_student"
 MIN_FOLLOWED_IOU, MAX_ELSEWHERE_IOU = 0.3, 0.1
 WARM_UP_FRAMES = 3
 QUANTIZER = 23
@@ -111,17 +113,15 @@ def write_length(clip: Path, seconds: int, file: Path) -> None:
             target.mux(shifted)
 
 
-def measure_journey(
-    args: argparse.Namespace, root: Path, config: str, seconds: int | None, folder: Path
-) -> Figures:
-    """Return the figures of one journey with the code in ``root``."""
+def measure_journey(args: argparse.Namespace, seconds: int | None, folder: Path) -> Figures:
+    """Return the figures of one journey."""
     clip = args.clip
     if seconds is not None:
         clip = folder / "clip.mp4"
-        Checkout(root).run(SCRIPT, stdin=_call("write", folder, args.clip, seconds, clip))
+        Checkout(ROOT).run(SCRIPT, stdin=_call("write", folder, args.clip, seconds, clip))
     boxes = None if seconds else args.boxes
-    finished = Checkout(root, 1).run(
-        SCRIPT, stdin=_call("journey", folder, clip, config, args.subject, boxes)
+    finished = Checkout(ROOT, 1).run(
+        SCRIPT, stdin=_call("journey", folder, clip, CONFIG, args.subject, boxes)
     )
     return {**json.loads(finished.stdout.splitlines()[-1]), "MiB": round(finished.mib)}
 
@@ -154,27 +154,22 @@ def _absolute(text: str) -> Path:
 
 
 def main(words: Sequence[str]) -> None:
-    from score_records import choose_work_folder  # an earlier release also runs this file
-
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("clip", metavar="CLIP", type=_absolute)
     parser.add_argument("--subject", metavar="BOX", help="as for prepare video")
     parser.add_argument("--boxes", type=_absolute, help="true ones: frame, x0, y0, x1, y1")
     parser.add_argument("--seconds", nargs="+", type=int, default=[], help="of further recordings")
-    parser.add_argument("--baseline", type=_absolute, help="a checkout of 0.9.0")
     parser.add_argument("--mediapipe", metavar="PYTHON", help="an interpreter that has it")
     parser.add_argument("--work", type=_absolute, default="work_dirs/long")
     args = parser.parse_args(words)
-    args.work = choose_work_folder(args.work, args.clip, args.subject, args.boxes, args.baseline)
+    args.work = choose_work_folder(args.work, args.clip, args.subject, args.boxes)
 
     tasks: dict[str, Callable[[Path], Figures]] = {}
-    if args.baseline:
-        tasks["baseline"] = partial(measure_journey, args, args.baseline, BASELINE_CONFIG, None)
     if args.mediapipe:
         tasks["mediapipe"] = partial(measure_mediapipe, args)
     for seconds in (None, *args.seconds):
         name = f"{seconds}_seconds" if seconds else "once"
-        tasks[name] = partial(measure_journey, args, SCRIPT.parents[2], CONFIG, seconds)
+        tasks[name] = partial(measure_journey, args, seconds)
     for name, measure in tasks.items():
         file = args.work / name / "figures.json"
         if not file.is_file():

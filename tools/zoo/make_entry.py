@@ -19,11 +19,9 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from entries import ENTRIES
-from named_recordings import NAMED_RECORDINGS
-from named_training import NOTES_FILE
+from entries import ENTRIES, NOTES_FILE
 from previews import draw_preview
-from recordings import RECORDINGS as UNLABELLED_RECORDINGS
+from recordings import RECORDINGS
 
 from registry import load_config
 from registry.build import build
@@ -31,8 +29,6 @@ from registry.errors import ConfigError
 from registry.training.work_dir import load_pipeline
 from zoo.catalog.index import find_entry
 from zoo.models.publishing.package_run import package_run
-
-RECORDINGS = UNLABELLED_RECORDINGS | NAMED_RECORDINGS
 
 
 def prepare(recording: str, raw: Path) -> None:
@@ -46,14 +42,11 @@ def prepare(recording: str, raw: Path) -> None:
 
 
 def unbeaten_baselines(row: Mapping[str, Any]) -> list[str]:
-    """Describe the baselines in a row of metrics.json that are at least as good as the model.
-
-    A student need not beat its teacher.
-    """
+    """Describe the baselines in a row of metrics.json that are at least as good as the model."""
     return [
         f"{row['protocol']} is {row['value']:.4g}, and {value:.4g} for {name}"
         for name, value in row["baselines"].items()
-        if value is not None and name != "teacher"
+        if value is not None
         if not (row["value"] > value if row["higher_is_better"] else row["value"] < value)
     ]
 
@@ -64,8 +57,6 @@ def render_notes(name: str, licence_text: str) -> str:
     recording = RECORDINGS[entry.recording]
     quoted = textwrap.indent(licence_text.strip(), "> ", lambda line: True).replace("> \n", ">\n")
     terms = f", with this notice:\n\n{quoted}"
-    if recording.licence == "CC-BY-4.0":  # it asks for a link, and has no notice of the owner
-        terms = ": <https://creativecommons.org/licenses/by/4.0/>. No frame of it is included."
     if recording.terms:
         terms = f". {recording.terms}" + (
             f" This notice also applies:\n\n{quoted}" if quoted else ""
@@ -125,7 +116,7 @@ def main() -> None:
         if not file.exists():
             parser.error(
                 f"there is no {file}. Fill that folder from {recording.source}, as "
-                "tools/zoo/recordings.py and named_recordings.py say."
+                "tools/zoo/recordings.py says."
             )
     notes = render_notes(args.name, "\n\n".join(file.read_text("utf-8") for file in notices))
     args.work.mkdir(parents=True, exist_ok=True)

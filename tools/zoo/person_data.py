@@ -1,4 +1,4 @@
-"""Write the data of the configs named_person and named_person_v2."""
+"""Write the data of the recipe named_person_v2, and of its first stage named_person."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from zoo.inference.chain.pose import PoseEstimator
 from zoo.recordings.frame import Frame
 from zoo.training.recipe_training import train_recipe
 
-NUM_CROPS = 6000  # of the first model; the held-out ones have later numbers
+NUM_CROPS = 6000  # of the first stage; the held-out ones have later numbers
 LEARNED_SUBJECTS = "subject[12]_*"  # of the four people at home; the others serve to score it
 LYING, SOME_LYING = Posture(lying=1.0, close_ups=0.1), Posture(lying=0.6)
 SEATED = Posture(poses=DATA / "seated.npz", close_ups=0.15)
@@ -32,13 +32,27 @@ Labelled = tuple[Array, Array]  # a real frame, and its person's keypoints with 
 
 
 def write_person_data() -> None:
-    """Write the sets of ``named_person``, or the parts that are still missing."""
+    """Write the sets of both stages, or the parts that are still missing.
+
+    The real frames of each stage are labelled by the model before it, which is trained in runs/.
+    """
+    _write_first_stage()
+    _write_second_stage(_train("named_person"))
+
+
+def _train(recipe: str) -> zoo.Model:
+    train_recipe(recipe, run := Path("runs", recipe), resume="auto")
+    return zoo.load(run)
+
+
+def _write_first_stage() -> None:
+    """Write the sets of ``named_person``."""
     _write_held_out("", (generate_crop, range(NUM_CROPS, NUM_CROPS + 200)))
     figures, empty = (generate_crop, range(NUM_CROPS)), (sets.generate_background, range(150))
     write_crops(DATA / "crops", SUBJECT, SIZE, figures=figures, empty=empty)
     write_frames(DATA / "frames", figures=(sets.generate_frame, range(2500)))
-    train_recipe("person_labeller", labeller := Path("runs/person_labeller"), resume="auto")
-    real = sets.label_videos(model := zoo.load(labeller), sorted((DATA / "homes").iterdir()), 8)
+    model = _train("person_labeller")
+    real = sets.label_videos(model, sorted((DATA / "homes").iterdir()), 8)
     real += sets.label_videos(model, [DATA / "visitors.mp4"], 40)
     write_frames(
         DATA / "hard_frames",
@@ -47,16 +61,16 @@ def write_person_data() -> None:
     )
 
 
-def write_person_v2_data() -> None:
-    """Write the same for ``named_person_v2``, with people who lie, sit or are cut off."""
+def _write_second_stage(labeller: zoo.Model) -> None:
+    """Write the sets of ``named_person_v2``, with people who lie, sit or are cut off."""
 
     def part(draw: Callable[..., Labelled], number: int, count: int, posture: Posture) -> Part:
-        start = 20_000 + 5000 * number  # no other part, and no set of the first model, has these
+        start = 20_000 + 5000 * number  # no other part, and no set of the first stage, has these
         return partial(draw, posture=posture), range(start, start + count)
 
     _write_seated_poses()
     _write_held_out("v2_", part(generate_crop, 5, 100, Posture(lying=0.2)))
-    real = _label_real_frames()
+    real = _label_real_frames(labeller)
     lying = [pair for pair in real if np.greater(*np.ptp(pair[1][:, :2], axis=0))]
     rooms = [_with_crop(*pair) for pair in (*real, *lying * 2)]  # since these are few
     write_frames(
@@ -127,9 +141,9 @@ def _label(chain: Chain, image: Array) -> Array:
     return best
 
 
-def _label_real_frames() -> list[Labelled]:
+def _label_real_frames(model: zoo.Model) -> list[Labelled]:
     """Return the frames of the videos with a clear person."""
-    model, images = zoo.load("named-person"), sets.sample_video(DATA / "visitors.mp4", 30)
+    images = sets.sample_video(DATA / "visitors.mp4", 30)
     for file in sorted((DATA / "homes").glob(LEARNED_SUBJECTS)):
         images += sets.sample_video(file, 9)
     chain = Chain(TopDown.of_model(model, 1), PoseEstimator(model), zoom=REAL_ZOOM)

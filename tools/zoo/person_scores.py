@@ -1,11 +1,12 @@
 """Score a model of people in whole images that no bundled model has learned from.
 
-    python tools/zoo/person_scores.py MODEL RECORDINGS
+    python tools/zoo/person_scores.py MODEL RECORDINGS [--appearances]
 
-RECORDINGS holds people_lsp and people_jhmdb, as named_recordings.py describes them. The score is
+RECORDINGS holds people_lsp and people_jhmdb, as recordings.py describes them. The score is
 PCK: the share of joints within a fifth of the distance from the left shoulder to the right hip,
 with left and right the person's own. Of several people, the one nearest to the labels is scored,
-and a missing joint is wrong.
+and a missing joint is wrong. With --appearances, it also scores generated figures of several skin
+tones and clothes, in the poses of pose_prior_cmu.
 """
 
 from __future__ import annotations
@@ -119,26 +120,6 @@ def score_appearances(model: zoo.Model, poses: Path) -> dict[str, float]:
     return scores
 
 
-def describe(data: Path, run: Path) -> str:
-    """Return what the card says of a run's scores; ``data`` has lsp, jhmdb and poses.npz."""
-    model = zoo.load(run)
-    groups = score_appearances(model, data / "poses.npz")
-    paragraphs = [
-        "**It is tested on real people**, in whole images (`tools/zoo/person_scores.py`). The "
-        "score is PCK: the share of joints within a fifth of the torso, with left and right the "
-        f"person's own. It is {score_photographs(model, data / 'lsp')} % on the first 500 test "
-        f"photographs of Leeds Sports Pose, and {score_clips(model, data / 'jhmdb')} % on 29 clips "
-        "of JHMDB, which were model-labelled by MediaPipe. It has learned from neither set. Its "
-        "settings were chosen on other images of both.",
-        f"**Skin tones and clothing.** These are the scores on {NUM_FIGURES} generated figures, "
-        "with the same poses and backdrops in each row. They cannot show how fair it is to real "
-        "people, on whom that was not measured. DINOv2 and ResNet-18 bring the biases of their own "
-        "training images.",
-        "| figures | PCK |\n|---|--:|\n" + "\n".join(f"| {k} | {v} |" for k, v in groups.items()),
-    ]
-    return "\n\n".join(paragraphs)
-
-
 def _per_cent(correct: Array) -> float:
     return round(100 * float(correct.mean()), 1)
 
@@ -149,11 +130,14 @@ def main() -> None:
     )
     parser.add_argument("model", metavar="MODEL")
     parser.add_argument("recordings", metavar="RECORDINGS", type=Path)
+    parser.add_argument("--appearances", action="store_true")
     args = parser.parse_args()
     model = zoo.load(args.model)
     print("Leeds Sports Pose:", score_photographs(model, args.recordings / "people_lsp"))
     print("JHMDB:", score_clips(model, args.recordings / "people_jhmdb"))
     print("JHMDB as videos:", score_clips(model, args.recordings / "people_jhmdb", as_videos=True))
+    if args.appearances:
+        print(score_appearances(model, args.recordings / "pose_prior_cmu/poses.npz"))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Calm clips for the manual's pictures: dressed people who exercise, and a mouse on a treadmill.
+"""Calm clips for the manual's pictures: dressed people who exercise, gesture or walk.
 
 The generators of training data vary clothes, light and clutter as far as they can, which makes
 their images hard to read.
@@ -118,27 +118,3 @@ def draw_person(number: int, side: int, frames: int = PERIOD, upper_body: bool =
         )
         images.append(cv2.resize(image[..., :3], (side, side), interpolation=cv2.INTER_AREA))
     return (255 * np.clip(images, 0, 1)).round().astype(np.uint8)
-
-
-def draw_treadmill(number: int, side: int, frames: int = PERIOD) -> Array:
-    """Return a clip (frames, side, side, 3) uint8 of a walking mouse, from the side and below."""
-    images = []
-    for t in range(frames):
-        image = np.full((400, 400, 3), 12, np.uint8)
-        image[166:] = 26
-        cv2.ellipse(image, (215, 455), (335, 335), 0, 225, 315, (58,) * 3, 34)
-        image[166:] = 26
-        for y, shade_of_fur in (45, 48), (285, 52):
-            fur = (shade_of_fur,) * 3
-            cv2.line(image, (70, y + 10), (0, y + 40 + y // 12), (85,) * 3, 14)
-            cv2.ellipse(image, (175, y), (125, 48), -5, 0, 360, fur, -1)
-            cv2.ellipse(image, (325, y - 18), (68, 24), -5, 0, 360, fur, -1)
-        for x, y, delay in (120, 305, 0), (120, 235, 0.5), (260, 215, 0.05), (260, 305, 0.55):
-            angle = 2 * np.pi * (2 * t / PERIOD + delay + 0.37 * number)
-            paw, lift = round(x + 38 * np.sin(angle)), round(16 * max(np.cos(angle), 0))
-            cv2.line(image, (x, 72), (paw, 104 - lift), (150,) * 3, 11)
-            cv2.line(image, (paw, 104 - lift), (paw + 16, 104 - lift), (180,) * 3, 9)
-            cv2.ellipse(image, (paw + 6, y), (20, 9), 0, 0, 360, (150,) * 3, -1)
-        image = cv2.GaussianBlur(image, (0, 0), 1.5)
-        images.append(cv2.resize(image, (side, side), interpolation=cv2.INTER_AREA))
-    return np.stack(images)

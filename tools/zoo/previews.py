@@ -20,7 +20,7 @@ Edges = Sequence[Sequence[int]]
 SIDE = 200  # of a panel of a card, in pixels
 PANELS = 5
 SUPERSAMPLING = 3  # lines are drawn this much larger and then reduced, which smooths them
-GROUND, GREY = (24, 27, 36), (120, 125, 138)
+GROUND = (24, 27, 36)
 MAX_KEYPOINT_ERROR = 0.2  # in [-1, 1]
 
 
@@ -62,14 +62,6 @@ class Panel:
         for k, point in enumerate(xy[-1]):
             self.dot(point, colour(k, count), radius)
 
-    def curves(self, values: Array, start: int = 0, fill: tuple[int, ...] | None = None) -> None:
-        """Plot values (T, K) in [-1, 1] over time from frame ``start`` on, with 1 at the top."""
-        width, height = self.image.size
-        times = np.linspace(8, width - 8, len(values))
-        for k, curve in enumerate(values.T):
-            points = np.stack([times, (1 - curve) * height / 2], axis=-1)
-            self.line(points[start:], fill or colour(k, values.shape[1]), 1.5)
-
     def finish(self) -> Image.Image:
         """Return the image with all that was drawn."""
         layer = self.layer.reduce(SUPERSAMPLING)
@@ -79,8 +71,7 @@ class Panel:
 def draw_preview(model: Any, dataset: Any) -> Image.Image:
     """Return a row of panels for evenly spaced items of a test set.
 
-    A panel has the pose in one frame; for a forecaster, the x of the landmarks over time, in grey
-    as detected and in colour as forecast. For a set without images, it has the last forecast pose.
+    A panel has the pose in one frame. For a set without images, it has the last forecast pose.
     """
     indices = np.linspace(0, len(dataset) - 1, PANELS).astype(int).tolist()
     items = [dataset.sample(index, np.random.default_rng(0)) for index in indices]
@@ -93,11 +84,6 @@ def draw_preview(model: Any, dataset: Any) -> Image.Image:
                 future = model(Batch(states=states)).states[0, ..., :2].numpy()
                 centred = future - future[-1].mean(axis=0)
                 panel.pose((centred + 1) * SIDE / 2 - 0.5, model.limbs())
-        elif "frames" in items[0]:
-            for panel, item in zip(panels, items):
-                detected, forecast = forecast_landmarks(model, to_tensor(item["frames"]))
-                panel.curves(detected[..., 0], fill=GREY)
-                panel.curves(forecast[..., 0], model.context - 1)
         else:
             images = to_tensor([item["target"] for item in items])
             poses, edges = model.predict(images).landmarks.xy.numpy(), model.limbs()
@@ -106,17 +92,6 @@ def draw_preview(model: Any, dataset: Any) -> Image.Image:
             for panel, pose in zip(panels, (poses + 1) * SIDE / 2 - 0.5):
                 panel.pose(pose[None], edges)
     return side_by_side([panel.finish() for panel in panels])
-
-
-def forecast_landmarks(model: Any, frames: torch.Tensor) -> tuple[Array, Array]:
-    """Return the landmarks (T, K, 2) in [-1, 1] of frames (T, 3, H, W), detected and forecast.
-
-    The two are equal in the frames that the model has seen.
-    """
-    states, context = model.read(frames[None]), model.context
-    future = model.predictor(states[:, :context], len(frames) - context)[:, context - 1 :]
-    forecast = torch.cat([states[:, :context], future], dim=1)
-    return states[0, ..., :2].numpy(), forecast[0, ..., :2].numpy()
 
 
 def has_keypoints(poses: Array, items: Sequence[dict[str, Any]]) -> bool:

@@ -1,9 +1,11 @@
-"""Write the data of the configs named_rodent and named_rodent_v2.
+"""Write the data of the recipe named_rodent_v2, and of its first stage named_rodent.
 
     python tools/zoo/rodent_data.py [--limit N]
 
-This writes data/rodents_v2: generated rodents among the apparatus of labs, and real mice that
-named-rodent labels. These are left out unless make_entry.py has copied their recordings there.
+This writes data/rodents and data/rodents_v2: generated rodents, in the second folder among the
+apparatus of labs, and real mice. These are left out unless make_entry.py has copied their
+recordings to data/rodents_v2. In each stage, the model before it labels them, and is first trained
+in runs/ for that.
 """
 
 from __future__ import annotations
@@ -30,46 +32,65 @@ NUM_CROPS, NUM_FRAMES = 30_000, 8000  # generated for the labeller
 RECORDINGS = ("1_D1", "1_D3", "3_D1", "3_D3", "4_D3", "5_D3", "7_D1", "7_D3", "8_D1", "9_D1")
 
 
-def write_rodent_data() -> None:
-    """Write the sets of ``named_rodent``, or the parts that are still missing."""
-    _write_held_out(DATA, generate_crop)
+def write_rodent_data(limit: int | None = None) -> None:
+    """Write the sets of both stages, or what they lack, with at most ``limit`` images a part."""
+    has_recordings = (DATA_V2 / "arena.mp4").is_file()
+    if not has_recordings:
+        print(f"{DATA_V2} has no recordings, so the sets have no real mice.")
+    _write_first_stage(limit, has_recordings)
+    _write_second_stage(limit, has_recordings)
+
+
+def _train(recipe: str) -> zoo.Model:
+    train_recipe(recipe, run := Path("runs", recipe), resume="auto")
+    return zoo.load(run)
+
+
+def _write_first_stage(limit: int | None, has_recordings: bool) -> None:
+    """Write the sets of ``rodent_labeller`` and ``named_rodent``."""
+
+    def part(draw: Draw, start: int, count: int) -> tuple[Draw, range]:
+        return draw, range(start, start + count)[:limit]
+
+    _write_held_out(DATA, generate_crop, limit)
     crops, frames = DATA / "generated_crops", DATA / "generated_frames"
-    empty = generate_background, range(2000)
-    sets.write_crops(crops, generated=(generate_crop, range(NUM_CROPS)), backgrounds=empty)
-    sets.write_frames(frames, generated=(generate_frame, range(NUM_FRAMES)))
-    train_recipe("rodent_labeller", labeller := Path("runs/rodent_labeller"), resume="auto")
+    empty = part(generate_background, 0, 2000)
+    sets.write_crops(crops, generated=part(generate_crop, 0, NUM_CROPS), backgrounds=empty)
+    sets.write_frames(frames, generated=part(generate_frame, 0, NUM_FRAMES))
     for first, mixed in ((crops, DATA / "crops"), (frames, DATA / "frames")):
         if not mixed.exists():  # a copy, since the labeller's data must stay as they are
             shutil.copytree(first, mixed.with_suffix(".partial"), dirs_exist_ok=True).rename(mixed)
-    model = zoo.load(labeller)
-    recordings = [
-        label_video(model, DATA / "arena.mp4", 1, stop=7500),
-        label_video(model, DATA / "cage.mp4", 2),
-    ]
     sets.write_frames(
         DATA / "frames",
-        more=(generate_frame, range(NUM_FRAMES, NUM_FRAMES + 5000)),
+        more=part(generate_frame, NUM_FRAMES, 5000),
         # the detector tends to take a hood for a whole animal
-        hooded=(
-            partial(generate_frame, coat="hooded"),
-            range(2 * NUM_FRAMES, 2 * NUM_FRAMES + 2000),
-        ),
-        real=(partial(real_frame, recordings), range(3000)),
+        hooded=part(partial(generate_frame, coat="hooded"), 2 * NUM_FRAMES, 2000),
     )
     sets.write_crops(
         DATA / "crops",
-        more=(generate_crop, range(4 * NUM_CROPS, 4 * NUM_CROPS + 8000)),
-        hooded=(partial(generate_crop, coat="hooded"), range(5 * NUM_CROPS, 5 * NUM_CROPS + 2000)),
-        real=(partial(real_crop, recordings), range(7000)),
-        real_backgrounds=(partial(real_background, recordings), range(1000)),
+        more=part(generate_crop, 4 * NUM_CROPS, 8000),
+        hooded=part(partial(generate_crop, coat="hooded"), 5 * NUM_CROPS, 2000),
+    )
+    if not has_recordings:
+        return
+    model = _train("rodent_labeller")
+    recordings = [
+        label_video(model, DATA_V2 / "arena.mp4", 1, stop=7500),
+        label_video(model, DATA_V2 / "cage.mp4", 2),
+    ]
+    sets.write_frames(DATA / "frames", real=part(partial(real_frame, recordings), 0, 3000))
+    sets.write_crops(
+        DATA / "crops",
+        real=part(partial(real_crop, recordings), 0, 7000),
+        real_backgrounds=part(partial(real_background, recordings), 0, 1000),
     )
 
 
-def write_rodent_v2_data(limit: int | None = None) -> None:
-    """Write the same for ``named_rodent_v2``, with at most ``limit`` images in each part."""
+def _write_second_stage(limit: int | None, has_recordings: bool) -> None:
+    """Write the sets of ``named_rodent_v2``."""
 
     def part(draw: Draw, number: int, count: int) -> tuple[Draw, range]:
-        start = (10 + number) * 100_000  # no other part, and no set of the first model, has these
+        start = (10 + number) * 100_000  # no other part, and no set of the first stage, has these
         return draw, range(start, start + count)[:limit]
 
     rig_crop, rig, empty = (
@@ -92,10 +113,9 @@ def write_rodent_v2_data(limit: int | None = None) -> None:
         bedding=part(partial(rig_crop, floor="bedding", coat="black"), 2, 5000),
         backgrounds=part(partial(generate_background, apparatus=True), 3, 2500),
     )
-    if not (DATA_V2 / "arena.mp4").is_file():
-        print(f"{DATA_V2} has no recordings, so the sets have no real mice.")
+    if not has_recordings:
         return
-    model = zoo.load("named-rodent")
+    model = _train("named_rodent")
     videos = [
         label_video(model, DATA_V2 / "arena.mp4", 1, stop=7500, faces={}),  # no ears show
         label_video(model, DATA_V2 / "cage.mp4", 2, faces=_read_faces(DATA_V2 / "cage.csv")),
@@ -137,4 +157,4 @@ def _read_faces(file: Path) -> dict[int, Array]:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--limit", metavar="N", type=int, help="images of each kind, for a trial")
-    write_rodent_v2_data(parser.parse_args().limit)
+    write_rodent_data(parser.parse_args().limit)
