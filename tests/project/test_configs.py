@@ -73,13 +73,25 @@ QUICK = {
 }
 # Each adds metrics that need large networks to a config that is trained here.
 RESCORED = {"fomm_taichi_akd_aed": "fomm_taichi", "savp_bair_fvd": "savp_bair"}
-# Recipes have no step, and the later stages of their parts only have other data and rates.
-NO_OWN_STEP = re.compile(
-    r"flow_portraits|named_(ensemble|student|rodent|person).*|.*_(labeller|mixed|hard|v2)"
+# These only join parts, and have no step of their own.
+RECIPES = (
+    *("flow_portraits", "named_ensemble_v2", "named_student"),
+    *("person_labeller", "named_person", "named_person_v2"),
+    *("rodent_labeller", "named_rodent", "named_rodent_v2"),
 )
-TRAINED = [
-    path.stem for path in CONFIGS if not (NO_OWN_STEP.fullmatch(path.stem) or path.stem in RESCORED)
-]
+# Each goes on from a config that is trained here, with other data and rates.
+LATER_STAGES = {
+    "person_detector_hard": "person_detector",
+    "person_detector_v2": "person_detector",
+    "person_head_v2": "person_head",
+    "person_small_v2": "person_small",
+    "rodent_detector_mixed": "rodent_detector_generated",
+    "rodent_detector_v2": "rodent_detector_generated",
+    "rodent_keypoints_mixed": "rodent_keypoints_generated",
+    "rodent_keypoints_v2": "rodent_keypoints_generated",
+}
+UNTRAINED = {*RECIPES, *LATER_STAGES, *RESCORED}
+TRAINED = [path.stem for path in CONFIGS if path.stem not in UNTRAINED]
 PARTS_OF_BUNDLED = ("rodent_", "person_")  # here they learn from the sets of own_data
 NEED_MASKS = ("factorized_people_clips",)  # which the set data/video lacks here
 
@@ -162,17 +174,6 @@ def own_data(name, root, release):
         boxes = [{"image_id": 1, "bbox": [10, 10, 30, 20]}]
         coco = {"images": [{"id": 1, "file_name": "a.png"}], "annotations": boxes}
         (root / "instances.json").write_text(json.dumps(coco))
-    elif name in ("treadmill", "worm", "bees"):  # as tools/zoo/recordings.py writes them
-        names = ",".join(f"p{j}_x,p{j}_y" for j in range(7))
-        rows = [
-            f"a/{t}.png," + ",".join(f"{8 + t + 4 * j},{20 + j * t % 5}" for j in range(7))
-            for t in range(29)
-        ]
-        for split in ("train", "test", "labelled_fit", "labelled_test", "poses"):
-            (root / split / "a").mkdir(parents=True)
-            for t in range(29):
-                cv2.imwrite(str(root / split / f"a/{t}.png"), deeplabcut.scene(t))
-            (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
     else:  # videos, labelled frames and poses: four points on something that walks
         frames = root.parent / f"{name}_raw/walk"
         frames.mkdir(parents=True)
@@ -408,6 +409,7 @@ def test_every_config_is_consistent(path, tmp_path):
     check_types_exist_and_take_their_arguments(cfg)
     check_saved_json_is_the_same_config(cfg, tmp_path / f"{path.stem}.json")
     check_what_it_starts_from_fits(cfg)
+    assert is_recipe(cfg) == (path.stem in RECIPES)
     if not is_recipe(cfg):  # its parts have their own sizes
         check_one_number_changes_every_image_size(path)
         assert cfg["model"]["type"] in QUICK, "name a config of this pipeline in QUICK"
@@ -416,6 +418,15 @@ def test_every_config_is_consistent(path, tmp_path):
 @for_each(("pipeline", "name"), QUICK.items())
 def test_the_configs_of_the_quick_tier_have_their_pipelines(pipeline, name):
     assert config(name)["model"]["type"] == pipeline
+
+
+@for_each(("name", "first"), LATER_STAGES.items())
+def test_a_later_stage_leads_back_to_a_config_that_is_trained_here(name, first):
+    cfg = config(name)
+    while "origins" in cfg:
+        [(name, cfg)] = cfg["origins"].items()
+    assert name == first
+    assert first in TRAINED
 
 
 @for_each(("name", "original"), RESCORED.items())

@@ -286,7 +286,7 @@ COMMANDS = [
     "edit factorized-puppets photos/000.png --move 0:3,-2 --out OUT.png",
 ]
 LONG_COMMANDS = [
-    "predict named-mouse clips/short.mp4 photos/000.png --out OUT",
+    "predict named-rodent-v2 clips/short.mp4 photos/000.png --out OUT",
     "evaluate factorized-puppets --without-labels --cfg-options evaluate.max_items=4",
 ]
 
@@ -392,14 +392,14 @@ def predict_with_four_threads(patch, *args):
 
 @pytest.mark.parametrize("like_mps", [False, True])
 def test_predict_uses_threads_except_on_mps(gpus, inputs, tmp_path, like_mps):
-    words = ["predict", "distilled-mouse", "clip.mp4", "--out", tmp_path, "--device", "cuda:1"]
+    words = ["predict", "factorized-puppets", "clip.mp4", "--out", tmp_path, "--device", "cuda:1"]
     record = gpus.run(predict_with_four_threads, inputs, *words, gpus=2, like_mps=like_mps)
     assert list(record.operations) == [1]  # in a new thread, the current GPU is the first
     assert (record.threads == {"MainThread"}) == like_mps
 
 
 def live_points(patch, device):
-    return zoo.LivePredictor("distilled-mouse", device=device)(animal(floor(), *walk(0))).xy
+    return zoo.LivePredictor("factorized-puppets", device=device)(animal(floor(), *walk(0))).xy
 
 
 @pytest.mark.promise("In a simulation")
@@ -528,7 +528,7 @@ def test_a_training_step_of_the_models_of_people(gpus, data, tmp_path, name, amp
 
 
 def export_from_gpu(patch, file):
-    model = zoo.load("distilled-mouse", device="cuda:1")
+    model = zoo.load("factorized-puppets", device="cuda:1")
     zoo.export(model, file, format="torch_export")
     assert next(model.parameters()).is_cuda
 
@@ -617,7 +617,7 @@ def with_mistake(patch, folder, target, mistake, *words):
             r"components.ops.tps:\d+: .* makes float64",
         ),
         (
-            "predict distilled-mouse photos --out",
+            "predict factorized-puppets photos --out",
             "zoo.inference.chain.pose._to_numpy",
             read_without_a_copy,
             "needs a tensor on the CPU",

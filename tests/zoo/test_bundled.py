@@ -11,12 +11,11 @@ import zoo
 from components.datasets.puppets import Puppets
 from registry import load_config
 from tests.support.cases import sweep
-from tests.support.tiny.bundled_scores import EXPECTED, FROM_FIT, PEOPLE_HOME, WITHOUT_LABELS
 from zoo.catalog.index import all_entries
 
 NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
 TRAINED = [name for name in NAMES if name != "flow-portraits"]  # it needs a face; see its own tests
-MAIN = ("keypointgan-puppets", "fomm-puppets", "named-mouse")
+MAIN = ("keypointgan-puppets", "fomm-puppets", "named-rodent-v2")
 each_trained = pytest.mark.parametrize("name", sweep(TRAINED, slow=MAIN))
 SIZE = 256  # of the photographs below; the models see less
 
@@ -35,10 +34,14 @@ def landmarks(model, images):
 
 
 def test_they_are_there_and_small():
-    assert set(NAMES) >= EXPECTED
+    assert set(NAMES) == {
+        *("factorized-puppets", "fomm-puppets", "forecast-puppets", "keypointgan-puppets"),
+        *("factorized-people", "forecast-people", "flow-portraits", "keypointgan-upper-body"),
+        *("named-person-v2", "named-rodent-v2"),
+    }
     folders = [all_entries()[name].folder for name in NAMES]
     sizes = [file.stat().st_size for folder in folders for file in folder.rglob("*.*")]
-    assert sum(sizes) <= 68_000_000
+    assert sum(sizes) <= 34_000_000
     assert zoo.names(cached=True) == sorted(NAMES)
 
 
@@ -77,20 +80,17 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
     assert reported.flops > 1e6
 
 
-@pytest.mark.parametrize("name", [*WITHOUT_LABELS, *FROM_FIT, *PEOPLE_HOME])
-def test_a_model_of_a_recording_beats_its_baselines_and_credits_its_data(name):
+@pytest.mark.parametrize("name", ["factorized-people", "named-person-v2", "named-rodent-v2"])
+def test_a_model_of_recordings_beats_its_baselines_and_credits_its_data(name):
     entry = all_entries()[name]
     first = entry.results[0]
     sign = 1 if first["higher_is_better"] else -1
-    baselines = [v for key, v in first["baselines"].items() if v is not None and key != "teacher"]
+    baselines = [value for value in first["baselines"].values() if value is not None]
     assert len(baselines) > 1
     assert all(sign * first["value"] > sign * value for value in baselines)
     card = (entry.folder / "README.md").read_text("utf-8")
-    is_cc = entry.data_licence.startswith("CC-BY")
-    notice = "creativecommons.org/licenses/by/" if is_cc else "> Copyright (c) "
-    for text in (notice, f"make_entry.py {name} ", "### Where it fails"):
+    for text in ("> Copyright (c) ", f"make_entry.py {name} ", "### Where it fails"):
         assert text in card
-    assert zoo.info(name).config["usual"]["images"] > 100  # else predict warns about any clip
 
 
 @each_trained

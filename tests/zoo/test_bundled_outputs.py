@@ -1,4 +1,4 @@
-"""All that a bundled model draws is better than doing nothing, or its entry says that it is not."""
+"""All that a bundled model draws is better than doing nothing."""
 
 import runpy
 
@@ -30,23 +30,10 @@ ENTRIES = {
     for name, entry in all_entries().items()
     if entry.folder is not None and entry.architecture.removeprefix("pipelines/") in DRAWING
 }
-# They fail and warn as keypointgan-people-home does, which .ci/run tries.
-SUPERSEDED_ALIKE = {"factorized-upper-body", "factorized-people-home"}
-GENERATORS = {"mouse-arena": "rodents", "mouse-treadmill": "drawn treadmills", "puppets": "puppets"}
-
-
-def draw_worm(t):
-    x = np.linspace(0.12, 0.88, 30)
-    line = SIDE * np.column_stack((x, 0.5 + 0.12 * np.sin(8 * x + t / 4)))
-    image = np.full((SIDE, SIDE, 3), 170, np.uint8)
-    return cv2.polylines(image, [line.astype(np.int32)], False, (70, 70, 70), 7, cv2.LINE_AA)
 
 
 def make_clip(model, gallery):
-    if model.entry.dataset == "worm":
-        return np.stack([draw_worm(t) for t in range(16)])
-    generator = GENERATORS.get(model.entry.dataset) or gallery["choose_source"](model, None).name
-    return gallery["generate_clip"](generator, 0, SIDE, model)
+    return gallery["generate_clip"](gallery["choose_source"](model), 0, SIDE, model)
 
 
 def distance(image, other, where):
@@ -103,12 +90,11 @@ def judge_portrait(model, gallery):
 
 
 @pytest.mark.filterwarnings("ignore::registry.findings.KeypointZooWarning")
-@pytest.mark.parametrize("name", sweep(ENTRIES, slow=set(ENTRIES) - SUPERSEDED_ALIKE))
-def test_each_output_beats_doing_nothing_or_the_user_is_warned(name, tmp_path, monkeypatch, capsys):
+@pytest.mark.parametrize("name", sweep(ENTRIES, slow=ENTRIES))
+def test_each_output_beats_doing_nothing(name, tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(str(ROOT / "tools/zoo"))
     gallery = runpy.run_path(str(ROOT / "tools/zoo/make_gallery.py"))
     model = zoo.load(name)
-    is_warned = f"warning: {name} " in capsys.readouterr().err
     with torch.no_grad():
         if model.task == "forecasting":
             ratios = judge_forecast(model, make_clip(model, gallery))
@@ -117,5 +103,4 @@ def test_each_output_beats_doing_nothing_or_the_user_is_warned(name, tmp_path, m
         else:
             assert draws(model)
             ratios = judge_pictures(model, make_clip(model, gallery), tmp_path)
-    assert is_warned == bool(ENTRIES[name].superseded_by)
-    assert is_warned or max(ratios.values()) < 0.9, ratios
+    assert max(ratios.values()) < 0.9, ratios

@@ -151,7 +151,7 @@ def test_a_part_that_needs_squares_says_so():
     [
         ("bkind_puppets", "calculates with image_size, so it needs square images"),
         ("fomm_video_warp", "working_size=128 needs square images"),
-        ("fomm_video_pretrained", "input_size=224 would stretch"),
+        ("discovery_frames", "input_size=224 would stretch"),
     ],
 )
 def test_a_config_that_needs_squares_says_so(name, message):

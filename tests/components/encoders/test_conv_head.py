@@ -56,7 +56,13 @@ def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypa
             "out_channels": 16,
         },
         "model.fit_encoder": False,
-        "optim_wrapper": {"_delete_": True},
+        "model.appearance_encoder.features": 32,
+        "model.feature_decoder": None,
+        "model.compositor": None,
+        "model.decoder.out_channels": 3,
+        "data.transforms": [{"type": "transforms/both_ways"}],
+        "data.train_size": None,
+        "data.views": 4,
         "losses": {"pixel": {"type": "losses/pixel"}},
         "data.train.root": str(clip.parent),
         "train.iterations": 4,
@@ -64,7 +70,7 @@ def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypa
         "train.measure_images": False,
     }
     monkeypatch.chdir(tmp_path)
-    train_and_evaluate(load_config("factorized_jhmdb", options), tmp_path / "run")
+    train_and_evaluate(load_config("factorized_signers", options), tmp_path / "run")
     assert len(list((tmp_path / "cache").rglob("*.npy"))) == 6
     assert sum(counts) == 6  # counted from the end of the trial step
     assert "about 6 images" in capsys.readouterr().err

@@ -11,12 +11,12 @@ from safetensors.torch import save_file
 from torch.nn import functional as F
 
 import zoo
-from registry import ConfigError, build, load_config
+from registry import ConfigError, build
 from registry.build import build_model
 from registry.contract import Batch
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
-from tests.support.paths import ROOT
+from tests.support.tiny.timm_backbone import timm_config
 from zoo.models.metadata import pretrained_backbones
 
 SMALL = "mobilenetv3_small_050"
@@ -141,8 +141,7 @@ def test_gradients_pass_through_a_frozen_backbone():
 
 @pytest.fixture
 def factorized():
-    path = ROOT / "configs" / "factorized_puppets_timm.py"
-    return load_config(path, {"image_size": 32, "num_landmarks": 3, "width": 4})["model"]
+    return timm_config({"image_size": 32, "num_landmarks": 3, "width": 4})["model"]
 
 
 def test_the_config_feeds_the_appearance_encoder(factorized):
@@ -157,13 +156,6 @@ def test_the_config_feeds_the_appearance_encoder(factorized):
     trained = {id(p) for group in pipeline.parameter_groups().values() for p in group}
     assert trained
     assert not trained & {id(p) for p in pipeline.encoder.encoder.backbone.parameters()}
-
-
-def test_the_config_differs_from_factorized_in_the_encoder_alone():
-    folder = ROOT / "configs"
-    plain, ours = (load_config(folder / f"factorized_puppets{v}.py") for v in ("", "_timm"))
-    assert plain["model"].pop("encoder") != ours["model"].pop("encoder")
-    assert plain == ours
 
 
 def fault(*args, **arguments):
@@ -228,8 +220,7 @@ def test_image_size_is_for_transformers():
 def test_a_trained_model_needs_no_pretrained_weights(tmp_path):
     file = tmp_path / "w.pth"
     saved(randomise(timm.create_model(SMALL)), file)
-    config = ROOT / "configs/factorized_puppets_timm.py"
-    cfg = load_config(config, {"model.encoder.encoder.weights": str(file)})
+    cfg = timm_config({"model.encoder.encoder.weights": str(file)})
     pipeline = build_model(cfg)
     weights = {f"pipeline.{key}": value for key, value in pipeline.state_dict().items()}
     checkpoint.save({"model": weights}, tmp_path / "last.pth")
@@ -242,7 +233,7 @@ def test_a_trained_model_needs_no_pretrained_weights(tmp_path):
 @pytest.mark.slow
 def test_a_package_and_its_card_name_the_pretrained_backbone(tmp_path):
     options = {"model.encoder.encoder.name": "resnet10t", "model.encoder.encoder.weights": "timm"}
-    cfg = load_config("factorized_puppets_timm", options)
+    cfg = timm_config(options)
     model = build_model(cfg, to_fill=True)
     first = zoo.save(model, tmp_path / "first", name="first", license="mit", cfg=cfg)
     second = zoo.save(zoo.load(f"dir:{first}"), tmp_path / "second", name="second", license="mit")
@@ -263,7 +254,7 @@ def test_a_backbone_is_followed_through_train_init():
             "model.encoder.encoder.name": "resnet10t",
             "model.encoder.encoder.weights": weights,
         }
-        return load_config("factorized_puppets_timm", options)
+        return timm_config(options)
 
     def starting_from(origin, model):
         train = {"init": {"image_pipeline": "first:pipeline"}}

@@ -76,9 +76,10 @@ def test_the_factorized_model_starts_with_a_landmark_on_each_part(folders, tmp_p
     found_by = load_config("discovery_frames", discovery.options(*folders))["model"]["encoder"]
     options = {"model.encoder": found_by, "num_landmarks": 3, "image_size": discovery.SIZE}
     options |= {"data": {"_delete_": True, "train": discovery.dataset(folders[0])}}
-    options |= {"model.symmetric_pairs": False, "losses.perceptual.weights": "random"}
+    options |= {"model.symmetric_pairs": False, "model.appearance_encoder.features": 8}
+    options |= {"model.feature_decoder.appearance_channels": 8}
     options |= {"train.iterations": 1, "train.panels_every": 0}
-    train(load_config("factorized_jhmdb", options), tmp_path / "run")
+    train(load_config("factorized_signers", options), tmp_path / "run")
     _, found, centres = predict(tmp_path / "run")
     distances = np.linalg.norm(found[:, :, None] - centres[:, None], axis=-1).mean(axis=0)
     assert sorted(distances.argmin(axis=1)) == [0, 1, 2]
@@ -88,8 +89,18 @@ def test_the_factorized_model_starts_with_a_landmark_on_each_part(folders, tmp_p
 @pytest.mark.slow
 def test_a_prior_names_the_landmarks_without_paired_labels(folders, tmp_path):
     poses = discovery.write_photographs(tmp_path / "others", range(200, 216))
-    more = {"edges": ((0, 1), (1, 2)), "data.prior": discovery.dataset(poses), "evaluate": {}}
-    cfg = load_config("keypointgan_aflw", discovery.options(folders[0], **more))
+    size = {"image_size": discovery.SIZE}
+    skeleton = {"type": "rasterizers/skeleton", "edges": ((0, 1), (1, 2)), "stride": 2, **size}
+    critic = {"type": "critics/multiscale_patch", "width": 8, "scales": 1}
+    more = {
+        "model.prior_rasterizer": skeleton,
+        "model.prior": {"type": "priors/unpaired_poses", "history": 0, "critic": critic, **size},
+        "losses.adversarial": {"type": "losses/adversarial", "weight": 0.1},
+        "losses.critic": {"type": "losses/critic"},
+        "data.prior": discovery.dataset(poses),
+        "evaluate": {},
+    }
+    cfg = load_config("discovery_frames", discovery.options(folders[0], **more))
     train(cfg, tmp_path / "run")
     _, found, centres = predict(tmp_path / "run")
     mean_pose_error = np.linalg.norm(centres.mean(axis=0) - centres, axis=-1).mean()

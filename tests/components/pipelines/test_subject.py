@@ -303,6 +303,6 @@ def test_a_forecast_moves_the_subject_over_the_seen_background_at_the_size_of_th
     [({"tempo": 0.2}, "needs scored states"), ({"context_background": True}, "with a compositor")],
 )
 def test_options_that_the_parts_cannot_serve_are_refused(options, message):
-    model = load_config(ROOT / "configs/forecast_video_warp.py", {"width": 4})["model"]
+    model = load_config("i2v_puppets", {"width": 4})["model"]
     with pytest.raises(ConfigError, match=message):
         build(model | options, "model")

@@ -21,6 +21,7 @@ from registry.build import build
 from registry.io import downloads
 from tests.support.runs import check_inputs
 from tests.support.tiny import discovery
+from tests.support.tiny.timm_backbone import timm_config
 
 
 @pytest.fixture(autouse=True)
@@ -95,7 +96,7 @@ def test_each_network_names_the_option_for_its_file(section, node, key, unreacha
 
 @pytest.mark.slow
 def test_only_a_new_run_needs_the_weights_of_its_backbone(unreachable, tmp_path):
-    cfg = load_config("factorized_puppets_timm", {"model.encoder.encoder.weights": "timm"})
+    cfg = timm_config({"model.encoder.encoder.weights": "timm"})
     assert refusal(cfg, tmp_path).endswith("--cfg-options model.encoder.encoder.weights=FILE")
     check_inputs(cfg, tmp_path / "run", resuming=True)
 

@@ -20,7 +20,6 @@ from registry import load_config
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
-from tests.support.tiny.bundled_scores import EXPECTED
 from zoo.catalog import index
 from zoo.catalog import index_file as index_file_module
 from zoo.catalog.entry import Entry
@@ -260,18 +259,15 @@ def test_every_config_has_a_row_and_every_row_a_config():
     for name in variants:
         row = OURS[name]
         assert find_entry(name).config == find_entry(row["config"]).config
-        if "options" not in row:  # the same config, trained on other data
-            assert row["dataset"] != OURS[row["config"]]["dataset"]
-            continue
         assert find_entry(name).options == row["options"]
         cfg, base = (
             load_config(find_entry(name).config, row["options"]),
             load_config(find_entry(name).config),
         )
         count = row["options"]["num_landmarks"]
-        assert name.rsplit("-", 1)[1] == str(count) or name.startswith("named-")
+        assert name.rsplit("-", 1)[1] == str(count)
         assert (cfg["num_landmarks"], cfg["model"]["encoder"]["num_landmarks"]) == (count, count)
-        assert base["num_landmarks"] != count or name == "named-mouse"
+        assert base["num_landmarks"] != count
         assert find_entry(name).summary == row["summary"]
         assert str(count) in row["summary"]
     assert find_entry("factorized-bbc").config == ROOT / "configs/factorized_bbc.py"
@@ -363,7 +359,7 @@ def test_numbers_of_papers_by_hand():
 def test_bundled_rows_say_their_licence():
     bundled = {name: row for name, row in OURS.items() if "package" in row}
     assert {name: (row["package"], row["license"]) for name, row in bundled.items()} == {
-        name: (f"bundled/{name}", "apache-2.0") for name in EXPECTED
+        name: (f"bundled/{name}", "apache-2.0") for name in bundled
     }
     for entry in index.all_entries().values():
         there = (ROOT / "zoo/bundled" / entry.name / "manifest.json").is_file()
@@ -409,10 +405,8 @@ def test_filters_take_globs_and_any_of_several():
         "monkeynet-nemo",
     ]
     assert names(architecture="*forecast", dataset="Puppets") == [
-        "crossbreed-puppets-prior",
         "drnet-puppets-forecast",
         "forecast-puppets",
-        "forecast-puppets-gru",
         "i2v-puppets",
     ]
     assert names(word for word in ("imm-celeba", "imm-bbc")) == ["imm-bbc", "imm-celeba"]
@@ -610,7 +604,7 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
         "  (3) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
         "  (4) Take the untrained model: zoo.load('factorized-bbc', pretrained=False)",
     ]
-    card = (find_entry("factorized-upper-body").folder / "README.md").read_text("utf-8")
+    card = (find_entry("factorized-people").folder / "README.md").read_text("utf-8")
     assert "It has never seen BBC Pose" in card
     assert "'fomm-" in no_weights_message(find_entry("fomm-vox")).splitlines()[-1]
     direct = no_weights_message(find_entry("fomm-vox")).splitlines()[1]

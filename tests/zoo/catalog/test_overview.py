@@ -101,7 +101,7 @@ def test_every_entry_is_listed_once_with_its_method_and_once_among_all(capsys):
         assert max(map(len, text.splitlines())) <= 100
         names = re.findall(rf"^{indent}([a-z]\w*-[\w-]+)", text, re.M)
         assert sorted(names) == sorted(zoo.names())
-    assert re.search(r"^named-person +generated +superseded ", text, re.M)
+    assert re.search(r"^named-person +generated +stage ", text, re.M)
     text = printed(capsys, "list", "--method", "factorized")
     order = ["published size", "factorized-bbc ", "Small", "factorized-video ", "Ablations"]
     places = [text.index(words) for words in (*order, "factorized-bbc-no-mask")]
@@ -114,7 +114,7 @@ def test_the_index_refers_only_to_what_it_has():
         assert entry.method
         assert entry.kind in KINDS
         assert bool(entry.part_of) == (entry.kind == "stage"), entry.name
-        assert {entry.part_of, entry.superseded_by} <= {"", *entries}
+        assert entry.part_of in {"", *entries}
         assert all((ROOT / score["source"].partition("#")[0]).is_file() for score in entry.scores)
     for method in index.all_methods().values():
         assert bool(method.paper_config) == bool(method.authors)
@@ -124,33 +124,16 @@ def test_the_index_refers_only_to_what_it_has():
             assert entries[name].method == method.name
 
 
-def test_info_sets_a_model_beside_its_successor_on_the_same_data(capsys):
-    text = printed(capsys, "info", "named-rodent")
-    assert re.search(r"^superseded by +named-rodent-v2$", text, re.M)
-    pairs = text.partition("AlphaTracker's pairs on bedding")[2]
-    assert re.search(r"named-rodent +0.7 .*\n +named-rodent-v2 +0.82 +tuned on the test", pairs)
-
-
 def test_info_takes_a_config_and_gives_its_baselines_and_command(capsys):
     text = printed(capsys, "info", "factorized_signers")
     assert re.search(r"81.7 .* 65.6 before training; pretrained: DINOv2", text)
     assert "keypoint-zoo train factorized_signers --cfg-options data.train.root=CLIPS" in text
 
 
-def test_the_fields_of_0_6_0_follow_from_the_scores():
-    assert zoo.info("imm-video").entry.recipe_results[0] == {
-        "dataset": "signers",
-        "metric": "joints within 6 of 128 pixels",
-        "unit": "%",
-        "setting": "its own encoder",
-        "source": "docs/results/papers.md",
-        "value": 27.1,
-        "interval": [14.4, 38.6],
-        "command": "keypoint-zoo compare imm_video --data signers.py --minutes 10",
-    }
-    entry = zoo.info("named-rodent").entry
-    assert entry.unseen_results[0]["value"] == 0.9
-    assert "0.90 as recorded" in (entry.folder / "README.md").read_text("utf-8")
+def test_an_entry_has_the_scores_of_its_card_and_the_paper_of_its_method():
+    entry = zoo.info("named-rodent-v2").entry
+    assert (entry.scores[0]["benchmark"], entry.scores[0]["value"]) == ("open-field", 0.95)
+    assert "0.95 as recorded" in (entry.folder / "README.md").read_text("utf-8")
     assert zoo.info("fomm-vox").entry.paper.startswith("Siarohin et al., First Order")
 
 
@@ -162,10 +145,10 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     assert "predict needs --crop" in printed(capsys, "info", "new-flies")
 
     page = "<!-- scores: signers -->\nold\n<!-- end -->\n<!-- headline: new-flies:signers -->\n"
-    entries = zoo.list(["factorized-upper-body", "new-flies"])
+    entries = zoo.list(["factorized-signers", "new-flies"])
     filled = generator("catalogue_tables").fill_score_tables(f"{page}<!-- end -->", entries)
     assert "old" not in filled
-    assert "| `new-flies` | 90.5 | 30.5 |  | its size |\n| `factorized-upper-body` | 75.9" in filled
+    assert "| `new-flies` | 90.5 | 30.5 |  | its size |\n| `factorized_signers` | 81.7" in filled
     assert "| baseline: mean pose | 27.4 |" in filled
     assert "| 90.5 | 70.5 (own) |" in filled
 
@@ -186,12 +169,6 @@ def test_a_score_above_all_its_runs_is_refused():
         join_benchmarks([score], {"signers": {}}, "index.json")
 
 
-def test_an_index_of_0_6_0_still_shows_its_results(add_entry, capsys):
-    result = {"dataset": "other flies", "metric": "error", "unit": "px", "setting": "by day"}
-    add_entry(unseen_results=[result | {"source": "notes", "value": 2.5}])
-    assert re.search(r"error +2.5 px +other flies +by day", printed(capsys, "info", "new-flies"))
-
-
 def test_a_damaged_model_without_results_is_still_listed(add_entry, tmp_path, capsys):
     add_entry()
     (tmp_path / "flies/config.json").write_text('{"keypoints": 3}')
@@ -199,11 +176,11 @@ def test_a_damaged_model_without_results_is_still_listed(add_entry, tmp_path, ca
 
 
 def test_the_gallery_has_the_recommended_models_first_and_examples_last(generator):
-    entries = zoo.list(["named-bees", "named-rodent*"])
+    entries = zoo.list(["keypointgan-puppets", "named-rodent*"])
     blocks = generator("gallery_page").model_page(entries)
-    assert [block for block in blocks if block.startswith("##")][:6] == [
-        *("## Models for your recordings", "### named-rodent-v2", "### named-rodent"),
-        *("## About the examples", "## Examples of named keypoints", "### named-bees"),
+    assert [block for block in blocks if block.startswith("##")] == [
+        *("## Models for your recordings", "### named-rodent-v2"),
+        *("## About the examples", "## Examples of named keypoints", "### keypointgan-puppets"),
     ]
 
 

@@ -12,8 +12,8 @@ from zoo.cli import main
     [
         ("Face", "flow-portraits", "named-person-v2"),
         ("humans", "factorized-bbc", "fomm-vox"),
-        ("animals", "named-worm", "fomm-puppets"),
-        ("rat", "named-treadmill", "named-bees"),
+        ("animals", "discovery-cub", "fomm-puppets"),
+        ("rat", "bkind-calms21", "discovery-cub"),
     ],
 )
 def test_a_subject_is_a_filter_and_a_pattern(word, found, other):
@@ -57,4 +57,4 @@ def test_a_word_of_the_papers_finds_their_configs_and_the_bundled_models(word, f
 
 
 def test_the_name_of_an_entry_finds_only_that():
-    assert zoo.names("named-person") == ["named-person"]
+    assert zoo.names("fomm-vox") == ["fomm-vox"]

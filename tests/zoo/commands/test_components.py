@@ -102,8 +102,8 @@ def test_a_name_says_all_about_it():
 
 
 def test_which_configs_use_it():
-    used = components.run("encoders/timm_features").document["configs"]
-    assert used == ["factorized_puppets_timm"]
+    used = components.run("priors/shape_model").document["configs"]
+    assert used == ["keypointgan_300w_features", "unpaired_frames"]
     # a name that begins with another one's is not that one
     assert "keypointgan_h36m" not in components.run("losses/equivariance").document["configs"]
 

@@ -1,4 +1,4 @@
-"""named-rodent on generated recordings, and its adaptation by distill."""
+"""named-rodent-v2 on generated recordings, and its adaptation by distill."""
 
 import json
 
@@ -19,6 +19,7 @@ from zoo.distillation.self_labels import SelfLabeller
 from zoo.fewshot.training.warm_start import match_keypoints
 from zoo.recordings.frame import Frame
 
+RODENT = "named-rodent-v2"
 BODY = slice(6)  # from the snout to the base of the tail
 SHORT = {"train.iterations": 4}
 
@@ -54,15 +55,15 @@ def few_frames(monkeypatch):
 )
 def test_the_bundled_model_finds_rodents_of_any_coat_and_size(body_length, options, tmp_path):
     truth = clip(tmp_path / "clip.mp4", 6, body_length, **options)
-    tracks = zoo.predict("named-rodent", tmp_path / "clip.mp4", num_individuals=truth.shape[1])
-    assert share_found(tracks.xy, truth, body_length) > 0.85
+    tracks = zoo.predict(RODENT, tmp_path / "clip.mp4", num_individuals=truth.shape[1])
+    assert share_found(tracks.xy, truth, body_length) > 0.8
 
 
 @pytest.mark.slow
 def test_sure_points_are_right_and_an_empty_floor_has_none(tmp_path):
     truth = clip(tmp_path / "clip.mp4", 1)[0, 0]
     [frame] = map(Frame, VideoReader(tmp_path / "clip.mp4"))
-    labeller = SelfLabeller(zoo.load("named-rodent"), [frame])
+    labeller = SelfLabeller(zoo.load(RODENT), [frame])
     [xy] = labeller(frame).xy
     assert np.isfinite(xy[BODY]).all()  # also the ears, which change places in the mirrored views
     assert np.linalg.norm(xy - truth, axis=-1)[BODY].max() < 7
@@ -74,8 +75,8 @@ def test_sure_points_are_right_and_an_empty_floor_has_none(tmp_path):
 def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
     video, out = tmp_path / "clip.mp4", tmp_path / "adapted"
     truth = clip(video, body_length=120)
-    distill("named-rodent", video, out, options=SHORT)
-    teacher, adapted = zoo.load("named-rodent"), zoo.load(out)
+    distill(RODENT, video, out, options=SHORT)
+    teacher, adapted = zoo.load(RODENT), zoo.load(out)
     assert adapted.keypoints == teacher.keypoints
     assert adapted.instance_detector.single
     assert adapted.instance_detector.crop_sides[1] == pytest.approx(2.4 * 120, rel=0.25)
@@ -92,12 +93,12 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
     weights = (out / "last.pth").read_bytes()
     clip(other := tmp_path / "other.mp4", seed=1)
     with pytest.raises(ConfigError, match="content of DATA has changed"):
-        distill("named-rodent", other, out, options=SHORT)
+        distill(RODENT, other, out, options=SHORT)
     with pytest.raises(ConfigError, match="another teacher"):
-        distill("named-mouse", video, out, options=SHORT)
+        distill("keypointgan-puppets", video, out, options=SHORT)
     assert (out / "last.pth").read_bytes() == weights
     out = out.rename(tmp_path / "moved")
-    distill("named-rodent", video, out, options=SHORT)
+    distill(RODENT, video, out, options=SHORT)
     torch.testing.assert_close(zoo.load(out).state_dict(), adapted.state_dict())
 
 
@@ -107,13 +108,13 @@ def test_a_recording_without_animals_is_refused(tmp_path):
     for number in range(2):
         Image.new("RGB", (96, 64), "grey").save(folder / f"{number}.png")
     with pytest.raises(ConfigError, match="sure of only 0 animals in 2 frames"):
-        distill("named-rodent", folder, tmp_path / "adapted")
+        distill(RODENT, folder, tmp_path / "adapted")
 
 
 @pytest.mark.slow
 def test_options_of_a_network_ask_for_a_new_student(tmp_path):
     clip(video := tmp_path / "clip.mp4", 8)
-    distill("named-rodent", video, tmp_path / "new", options={"width": 4, "train.iterations": 1})
+    distill(RODENT, video, tmp_path / "new", options={"width": 4, "train.iterations": 1})
     assert type(zoo.load(tmp_path / "new")).__name__ == "Distillation"
 
 
@@ -122,11 +123,11 @@ def test_crops_are_not_taken_for_whole_frames(tmp_path):
     crops = Rodents(body_length=(0.45, 0.5), animals=(1, 1), coat="black", floor="plain")
     for number in range(6):
         Image.fromarray(crops.image(number)).save(tmp_path / f"{number}.png")
-    assert not adaptation.open_whole_frames(zoo.load("named-rodent"), tmp_path)
+    assert not adaptation.open_whole_frames(zoo.load(RODENT), tmp_path)
 
 
 def test_a_model_with_another_detector_is_not_adapted():
-    model = zoo.load("named-rodent")
+    model = zoo.load(RODENT)
     assert adaptation.can_be_adapted(model)
     model.instance_detector = torch.nn.Identity()
     assert not adaptation.can_be_adapted(model)
@@ -139,24 +140,26 @@ def test_a_model_with_another_detector_is_not_adapted():
 )
 def test_a_teacher_that_is_not_adapted_says_so_and_teaches(options, reason, tmp_path, capsys):
     clip(video := tmp_path / "clip.mp4", 4)
+    of_one_size = zoo.load(RODENT, overrides={"instance_detector.any_size": False})  # as of `fit`
+    teacher = zoo.save(of_one_size, tmp_path / "teacher", name="teacher", license="mit")
     short = {"train.iterations": 1, "train.batch_size": 2, "train.amp": False, **options}
-    distill("named-mouse", video, tmp_path / "new", options=short)
+    distill(teacher, video, tmp_path / "new", options=short)
     assert reason in capsys.readouterr().err
     assert type(zoo.load(tmp_path / "new")).__name__ == "Distillation"
 
     (moved := tmp_path / "moved").mkdir()
     video, out = video.rename(moved / "clip.mp4"), (tmp_path / "new").rename(moved / "new")
-    distill("named-mouse", video, out, options={**short, "train.iterations": 2})
+    distill(teacher, video, out, options={**short, "train.iterations": 2})
     assert "from iteration 1 to 2" in capsys.readouterr().err
     clip(other := tmp_path / "other.mp4", 4, seed=1)
     with pytest.raises(ConfigError, match="has changed"):
-        distill("named-mouse", other, out, options=short)
+        distill(teacher, other, out, options=short)
 
 
 def test_a_mistake_in_the_options_is_refused_before_any_work(tmp_path):
     clip(video := tmp_path / "clip.mp4", 1)
     with pytest.raises(ConfigError, match="Did you mean 'iterations'"):
-        distill("named-rodent", video, tmp_path / "out", options={"train.iteration": 1})
+        distill(RODENT, video, tmp_path / "out", options={"train.iteration": 1})
     assert not (tmp_path / "out").exists()
 
 

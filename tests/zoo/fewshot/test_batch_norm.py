@@ -3,15 +3,15 @@
 import pytest
 import torch
 
-import zoo
 from components.datasets.puppets import Puppets
+from tests.support.tiny.rodent_model import load_without_detector
 from zoo.fewshot.training.batch_norm import correct_batch_norm
 
 
 @pytest.fixture
 def case():
     """A trained model, images whose statistics it has, and its points there as the labels."""
-    model, puppets = zoo.load("named-mouse"), Puppets(clips=4, frames_per_clip=2, image_size=128)
+    model, puppets = load_without_detector(), Puppets(clips=4, frames_per_clip=2, image_size=128)
     images = model.preprocess([puppets.image(i).copy() for i in range(8)]).images
     torch.optim.swa_utils.update_bn([images], model.encoder)
     return model, images, model.predict(images).landmarks.xy.clone()

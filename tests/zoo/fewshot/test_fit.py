@@ -586,7 +586,9 @@ def test_an_option_for_a_part_that_is_already_trained_is_refused(option, named, 
 def test_parts_that_need_no_training_can_be_replaced_in_a_finished_fit(fitted, tmp_path):
     project = shutil.copytree(fitted.folder.parent, tmp_path / "project")
     text = (
-        find_config("named_ensemble").read_text().replace("bottlenecks/median", "bottlenecks/peak")
+        find_config("named_ensemble_v2")
+        .read_text()
+        .replace("bottlenecks/median", "bottlenecks/peak")
     )
     (tmp_path / "mine.py").write_text(text)
     options = {**TINY, "model.prior.num_exemplars": 3, "model.feature_weight": 0.25}

@@ -57,7 +57,7 @@ def test_a_bottleneck_from_an_option_is_not_replaced():
 
 
 def test_shipped_configs_train_the_parts_of_an_edited_recipe(tmp_path):
-    file = copy_of("named_ensemble", tmp_path, "layers=(5, 8, 11)", "layers=(3,)", "mine")
+    file = copy_of("named_ensemble_v2", tmp_path, "layers=(5, 8, 11)", "layers=(3,)", "mine")
     file.write_text(file.read_text().replace("image_size = 128", "image_size = 96"))
     recipe = load_recipe(file, {"model.feature_encoder.width": 16})
     encoder = recipe.configs["feature_encoder"]["model"]["encoder"]
@@ -68,7 +68,7 @@ def test_shipped_configs_train_the_parts_of_an_edited_recipe(tmp_path):
 
 @pytest.mark.slow
 def test_a_config_beside_the_recipe_is_used_and_must_agree_with_it(tmp_path):
-    file = copy_of("named_ensemble", tmp_path, as_name="mine")
+    file = copy_of("named_ensemble_v2", tmp_path, as_name="mine")
     copy_of("named_features", tmp_path, "lr=0.004", "lr=0.001")
     assert values(load_recipe(file, {}), "train.lr") == [0.02, 0.001, 0.01]
     copy_of("named_features", tmp_path, "layers=(5, 8, 11)", "layers=(3,)")
@@ -103,16 +103,16 @@ def test_an_option_that_cannot_take_effect_is_refused(options, message):
 def test_a_file_with_something_that_fit_would_not_read_is_refused(tmp_path):
     with pytest.raises(ConfigError, match="is no recipe"):
         load_recipe("named_frames", {})
-    file = copy_of("named_ensemble", tmp_path, "video_tolerance =", "video_tolerances =", "mine")
+    file = copy_of("named_ensemble_v2", tmp_path, "video_tolerance =", "video_tolerances =", "mine")
     with pytest.raises(ConfigError, match="nothing reads the variable 'video_tolerances'"):
         load_recipe(file, {})
     file = copy_of(
-        "named_ensemble", tmp_path, 'instance_detector="instance_detector:detector",', ""
+        "named_ensemble_v2", tmp_path, 'instance_detector="instance_detector:detector",', ""
     )
     with pytest.raises(ConfigError, match="names no config that trains them"):
         load_recipe(file, {}).check()
 
 
 def test_train_sends_a_recipe_to_fit(tmp_path, capsys):
-    assert main(["train", "named_ensemble", "--work-dir", str(tmp_path / "run")]) == 2
+    assert main(["train", "named_ensemble_v2", "--work-dir", str(tmp_path / "run")]) == 2
     assert "keypoint-zoo fit DATA --config" in capsys.readouterr().err

@@ -15,6 +15,7 @@ from components.data.media.video_writer import write_video
 from components.layers import acceleration, onnx_graph
 from components.layers.acceleration import OnnxNetwork
 from components.layers.networks.light_unet import LightUNet
+from tests.support.tiny.rodent_model import draw_rodent, load_without_detector
 from zoo.inference.chain.backend import accelerate
 from zoo.inference.predictor import Predictor
 from zoo.recordings.recording import VideoRecording
@@ -44,13 +45,13 @@ def assert_same_outputs(fast, net, shape):
 
 @pytest.fixture(scope="module")
 def model():
-    return zoo.load("named-treadmill", device="cpu")
+    return load_without_detector()
 
 
 @pytest.fixture(scope="module")
 def clip(tmp_path_factory):
     file = tmp_path_factory.mktemp("backend") / "clip.avi"
-    write_video(file, np.random.default_rng(0).integers(0, 80, (LENGTH, 48, 64, 3), np.uint8), 20)
+    write_video(file, draw_rodent(LENGTH, 64), 20)
     return file
 
 
@@ -145,7 +146,7 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
     np.testing.assert_allclose(whole.xy, expected.xy, atol=1e-2)
     np.testing.assert_allclose(whole.scores, expected.scores, atol=1e-3)
 
-    frame_bytes = 17 * 3 * 4
+    frame_bytes = 10 * 3 * 4
     file.write_bytes(file.read_bytes()[: -4 * frame_bytes])
     resumed, is_accelerated = run({0: file})
     assert is_accelerated

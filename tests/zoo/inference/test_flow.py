@@ -111,7 +111,15 @@ def test_resuming_gives_the_same_points_and_needs_the_same_interval(tmp_path, se
 
 def test_a_wrong_interval_is_refused_by_the_command(tmp_path, capsys):
     write_video(clip := tmp_path / "clip.mp4", film(wiggle())[:2], 25)
-    words = ["predict", "named-mouse", str(clip), "--out", str(tmp_path), "--flow-interval", "0"]
+    words = [
+        "predict",
+        "named-rodent-v2",
+        str(clip),
+        "--out",
+        str(tmp_path),
+        "--flow-interval",
+        "0",
+    ]
     assert main(words) != 0
     assert "--flow-interval must be a number of frames from 1 to 64" in capsys.readouterr().err
 

@@ -9,25 +9,26 @@ import zoo
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from tests.support.tiny.colour_animals import draw, make_model, truth
+from tests.support.tiny.rodent_model import draw_rodent, load_plain, load_without_detector
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on")
 
 
 @pytest.fixture(scope="module")
 def live():
-    return zoo.LivePredictor("named-treadmill", device="cpu")
+    return zoo.LivePredictor(load_without_detector())
 
 
 def blob(t):
-    """A dark ellipse of the size of the mouse of named-mouse, on a bright floor."""
+    """A dark ellipse on a bright floor."""
     frame = np.random.default_rng(t).integers(130, 140, (120, 160, 3), np.uint8)
     return cv2.ellipse(frame, (60 + 9 * t, 60), (19, 9), 40 * t, 0, 360, (30, 25, 20), -1)
 
 
-@pytest.mark.parametrize("name", ["named-treadmill", "named-mouse"])
+@pytest.mark.parametrize("load", [load_without_detector, load_plain])
 @pytest.mark.slow
-def test_points_are_those_of_predict_without_decoding_over_time(name, tmp_path):
-    model, frames = zoo.load(name, device="cpu"), [blob(t) for t in range(4)]
+def test_points_are_those_of_predict_without_decoding_over_time(load, tmp_path):
+    model, frames = load(), draw_rodent(4, 192)
     model.min_mean_score = 0.0  # so that neither looks for another zoom
     model.decode_over_time = False
     for t, frame in enumerate(frames):
@@ -91,7 +92,7 @@ def test_an_example_tells_the_size_of_the_animals():
 def test_points_of_low_score_are_left_out_if_there_are_scores(live):
     every = live(blob(0))
     limit = float(np.median(every.confidence))
-    some = zoo.LivePredictor("named-treadmill", min_score=limit, device="cpu")(blob(0))
+    some = zoo.LivePredictor(load_without_detector(), min_score=limit)(blob(0))
     np.testing.assert_array_equal(np.isnan(some.xy[..., 0]), every.confidence < limit)
     model = make_model()
     model.predict = lambda images, **_: Outputs(

@@ -16,6 +16,7 @@ from components.encoders.pretrained_unet import PretrainedUNet
 from components.ops.image.probe_image import make_probe_image
 from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.precision import choose_precision, describe_precisions
+from tests.support.tiny.rodent_model import load_without_detector
 from zoo.cli import main
 from zoo.inference.predictor import Predictor
 from zoo.recordings.recording import VideoRecording
@@ -28,7 +29,7 @@ pytestmark = [
 predict_module = import_module("zoo.inference.predict")
 
 LENGTH = 12
-MODEL = "named-treadmill"
+MODEL = "named-rodent-v2"
 
 
 def make_network(num_landmarks=2):
@@ -45,9 +46,8 @@ def make_network(num_landmarks=2):
 @pytest.fixture(scope="module")
 def model():
     """A bundled model, whose network is replaced by one that is wide enough for int8."""
-    model = zoo.load(MODEL, device="cpu")
+    model = load_without_detector()
     model.encoder = make_network(model.keypoints["count"]).eval()
-    model.tta_rotations = 1
     return model
 
 

@@ -107,8 +107,8 @@ def test_a_pipeline_that_declares_no_options_gets_those_of_its_signature():
 @pytest.mark.slow
 def test_thresholds_change_the_result_and_are_stored_with_a_model(tmp_path):
     frame = Rodents(body_length=(0.3, 0.3), animals=(1, 1), coat="black", floor="plain").image(0)
-    assert np.isfinite(zoo.predict("named-rodent", frame).xy).any()
-    strict = zoo.load("named-rodent", overrides={"predict_thresholds.min_instance_score": 1.0})
+    assert np.isfinite(zoo.predict("named-rodent-v2", frame).xy).any()
+    strict = zoo.load("named-rodent-v2", overrides={"predict_thresholds.min_instance_score": 1.0})
     zoo.save(strict, tmp_path / "strict", name="strict", license="mit")
     assert np.isnan(zoo.predict(tmp_path / "strict", frame).xy).all()
     config = json.loads((tmp_path / "strict/config.json").read_text("utf-8"))

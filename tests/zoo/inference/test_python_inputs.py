@@ -132,7 +132,7 @@ def test_what_is_no_image_is_refused_with_advice(source, error, advice):
 
 
 def test_the_method_of_a_model_with_a_detector_warns_of_whole_frames():
-    model = zoo.load("named-rodent")
+    model = zoo.load("named-rodent-v2")
     options = {"animals": (1, 1), "coat": "black", "floor": "plain"}
     crop = Rodents(body_length=(0.4, 0.45), **options).image(0)
     square = np.pad(crop, ((384, 0), (0, 384), (0, 0)), mode="edge")

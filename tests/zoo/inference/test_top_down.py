@@ -161,7 +161,7 @@ def test_a_detector_needs_only_the_members_of_its_protocol(clip):
 
 def test_a_number_of_animals_needs_a_detector_and_must_be_positive(clip):
     with pytest.raises(ConfigError, match="has no detector"):
-        zoo.predict("named-treadmill", clip, num_individuals=2)
+        zoo.predict("factorized-puppets", clip, num_individuals=2)
     with pytest.raises(ConfigError, match="1 or more, not 0"):
         zoo.predict(make_model(), clip, num_individuals=0)
 

@@ -199,7 +199,7 @@ def test_the_record_survives_json_and_pickle():
     [{"background": [0, 0]}, {"background": "red"}, {"padding": "wrap"}, {"frame_size": [4]}],
 )
 def test_a_package_with_a_wrong_record_is_refused(change):
-    config = json.loads((Path(zoo.__file__).parent / "bundled/named-worm/config.json").read_text())
+    config = zoo.info("fomm-puppets").config
     config["preprocess"] |= change
     with pytest.raises(zoo.errors.IntegrityError, match=next(iter(change))):
         check_config(config, "package")

@@ -16,6 +16,7 @@ from registry.build import build_model
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import OodDetector
 from registry.roles import PIPELINES
+from tests.support.tiny.timm_backbone import timm_config
 from tests.support.zoo_packages import loadable_package
 from zoo._compat.predict_class import Predict
 from zoo.errors import UnknownEntryError
@@ -73,14 +74,14 @@ def test_released_names_still_work(model):
 
 def test_build_uses_the_namespace():
     with pytest.raises(UnknownEntryError, match="has no revision 'v1'"):
-        zoo.build("factorized-puppets-timm@v1", namespace="")
-    assert zoo.build("factorized-puppets-timm@v1", namespace="lab").package is None
+        zoo.build("imm-puppets@v1", namespace="")
+    assert zoo.build("imm-puppets@v1", namespace="lab").package is None
 
 
 @pytest.mark.slow
 def test_a_regression_inherits_the_backbone_of_its_model(tmp_path):
     options = {"model.encoder.encoder.name": "resnet10t", "model.encoder.encoder.weights": "timm"}
-    inner_cfg = load_config("factorized_puppets_timm", options)
+    inner_cfg = timm_config(options)
     pipeline = build_model(inner_cfg, to_fill=True)
     inner = zoo.load(zoo.save(pipeline, tmp_path / "a", name="a", license="mit", cfg=inner_cfg))
     name = "timm/resnet10t.c3_in1k"  # timm's model card states Apache 2.0

@@ -65,7 +65,7 @@ def test_it_draws_in_float16():
 @pytest.mark.filterwarnings("ignore:::torch")
 @pytest.mark.parametrize("strict", sweep([False, True], slow=[True]))
 def test_it_compiles_and_exports_as_one_graph(strict):
-    model, images = load("distilled-mouse")
+    model, images = load("factorized-puppets")
     model.to(memory_format=torch.contiguous_format)
     file = io.BytesIO()
     torch.export.save(torch.export.export(model, (images.flip(-1),), strict=strict), file)

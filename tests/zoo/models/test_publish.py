@@ -19,7 +19,7 @@ from zoo.models.publishing.model_card.usage import render_usage
 
 pytestmark = pytest.mark.slow
 
-[ENTRY] = zoo.list("distilled-mouse")
+[ENTRY] = zoo.list("named-rodent-v2")
 
 
 class Result:
@@ -100,6 +100,8 @@ def test_the_card_of_a_bundled_model_loads_its_copy(client):
 
 def test_a_card_asks_for_crop_only_if_the_model_does_not_crop_by_itself():
     config = json.loads((ENTRY.folder / "config.json").read_bytes())
+    assert "--crop" not in render_usage(config, "mine")
+    config["architecture"]["args"]["instance_detector"], config["usual"]["room"] = None, 2.4
     assert "clip.mp4 --crop" in render_usage(config, "mine")
     config["preprocess"]["crop_at_inference"] = True
     assert "--crop" not in render_usage(config, "mine")

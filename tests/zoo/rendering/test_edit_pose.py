@@ -81,7 +81,7 @@ def test_a_forecast_shows_what_was_seen_and_what_comes(clip, tmp_path, capsys):
         (["edit", MODEL, "{}", "--move", "40:1,1", "--out", "x.png"], "landmarks are 0 to 15"),
         (["edit", MODEL, "{}", "--move", "4", "--out", "x.png"], "write 3:10,-4"),
         (["edit", MODEL, "{}", "--move", "4:1,1"], "--move needs --out"),
-        (["edit", "named-worm", "{}"], "does not reconstruct images"),
+        (["edit", "named-rodent-v2", "{}"], "does not reconstruct images"),
         (["forecast", MODEL, "{}", "--out", "x.gif"], "does not forecast"),
         (["forecast", "forecast-puppets", "{}", "--out", "x.gif"], "has 1 frame, but"),
     ],

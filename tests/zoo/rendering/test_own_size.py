@@ -216,7 +216,7 @@ def test_a_plugin_for_0_5_0_draws_with_its_own_animator_and_edit(monkeypatch):
             "animate factorized-puppets noise.png still --crop",
             "--crop needs a model that renders at",
         ),
-        ("forecast forecast-treadmill still --box 0 0 9 9", "--box needs a model that renders at"),
+        ("forecast forecast-puppets still --box 0 0 9 9", "--box needs a model that renders at"),
         ("animate run noise.png still --layer mask", "has no layer 'mask'"),
         ("animate run noise.png still --box 100 0 50 50", "extends beyond an image of 131 x 75"),
         ("animate run noise.png still --box 0 0 0 50", "must be left, top, width and height"),

@@ -122,7 +122,6 @@ def test_half_precision_takes_a_plain_tensor(photo, model):
     assert (poses[0] - poses[1]).abs().max() < 0.05
 
 
-def test_a_superseded_model_crops_to_a_person_and_says_where_it_fails(capsys):
-    model = zoo.load("factorized-people-home")
-    assert model.preprocess.finder == {"type": "detectors/tracked"}
-    assert "almost empty mask" in capsys.readouterr().err
+def test_the_index_gives_a_finder_to_a_package_that_records_none():
+    assert "finder" not in zoo.info("keypointgan-upper-body").config["preprocess"]
+    assert zoo.load("keypointgan-upper-body").preprocess.finder == {"type": "detectors/tracked"}

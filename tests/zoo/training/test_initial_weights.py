@@ -18,11 +18,12 @@ from zoo.models.publishing.package_run import package_run
 from zoo.training.initial_weights import initial_weights
 
 BUNDLED = ROOT / "zoo/bundled"
-RODENT = {"name": "named-rodent", "license": "apache-2.0"}
+RODENT = {"name": "named-rodent-v2", "license": "apache-2.0"}
+FROM_DETECTOR = {"detector": "named-rodent-v2:instance_detector"}
 
 
 def config(source, **train):
-    """A network like that of named-rodent, which a rate of 0 leaves as it starts."""
+    """A network like that of named-rodent-v2, which a rate of 0 leaves as it starts."""
     data = {"type": "datasets/rodents", "image_size": 32, "clips": 2}
     train = {"iterations": 1, "batch_size": 2, "lr": 0.0, "measure_images": False, **train}
     options = {"data": {"train": data, "annotated": True}, "train": train}
@@ -44,19 +45,19 @@ def start(cfg, init, root):
 
 
 def test_a_part_starts_from_a_part_of_an_entry(tmp_path):
-    cfg = load_config("rodent_detector_v2")
-    model, cfg, notes = start(cfg, cfg["train"]["init"], tmp_path)
-    assert_has_weights(model.detector, "named-rodent", "instance_detector.")
+    cfg = load_config("rodent_detector_generated")
+    model, cfg, notes = start(cfg, FROM_DETECTOR, tmp_path)
+    assert_has_weights(model.detector, "named-rodent-v2", "instance_detector.")
     assert (cfg["pretrained_backbones"], notes) == ([{"part": "detector", **RODENT}], [])
 
 
 def test_a_run_beside_the_work_dir_keeps_its_name(tmp_path):
-    cfg = load_config("rodent_detector_v2")
+    cfg = load_config("rodent_detector_generated")
     own = registry.build(cfg["model"], "model")
-    (tmp_path / "named-rodent").mkdir()
+    (tmp_path / "named-rodent-v2").mkdir()
     state = {"model": own.state_dict(prefix="pipeline.")}
-    checkpoint.save(state, tmp_path / "named-rodent/last.pth")
-    model, cfg, _ = start(cfg, {"detector": "named-rodent"}, tmp_path)
+    checkpoint.save(state, tmp_path / "named-rodent-v2/last.pth")
+    model, cfg, _ = start(cfg, {"detector": "named-rodent-v2"}, tmp_path)
     assert all(map(torch.equal, model.parameters(), own.parameters()))
     assert "pretrained_backbones" not in cfg
 
@@ -65,15 +66,19 @@ def test_a_run_beside_the_work_dir_keeps_its_name(tmp_path):
 @pytest.mark.parametrize(
     ("source", "text"),
     [
-        ("named-rodent", "for encoder, instance_detector, but none for 'detector'. Choose one"),
-        ("named-rodent:encoder", "train.init.detector: named-rodent: the weights do not fit"),
-        ("named-rodnet", "'named-rodnet' is no config or run. .* Did you mean: named-rodent"),
+        ("named-rodent-v2", "for encoder, instance_detector, but none for 'detector'. Choose one"),
+        ("named-rodent-v2:encoder", "train.init.detector: named-rodent-v2: the weights do not fit"),
+        (
+            "named-rodnet",
+            "'named-rodnet' is no config or run. .* Did you mean: named-rodent-v2",
+        ),
+        ("named-rodent:encoder", "'named-rodent' was bundled up to 0.10.0. Instead, use"),
         ("./no/folder", "'./no/folder' is no config or run. .*the path of a package"),
     ],
 )
 def test_a_mistake_is_named(source, text, tmp_path):
     with pytest.raises(ConfigError, match=text):
-        start(load_config("rodent_detector_v2"), {"detector": source}, tmp_path)
+        start(load_config("rodent_detector_generated"), {"detector": source}, tmp_path)
 
 
 @pytest.mark.slow
@@ -89,27 +94,28 @@ def test_parts_that_only_serve_training_start_anew_and_are_named(tmp_path):
 
 @pytest.mark.slow
 def test_a_run_outlives_its_package_and_passes_on_the_credits(tmp_path):
-    package = shutil.copytree(BUNDLED / "named-rodent", tmp_path / "else: where/package")
+    package = shutil.copytree(BUNDLED / "named-rodent-v2", tmp_path / "else: where/package")
     first, second = tmp_path / "a/first", tmp_path / "b/second"
     job = registry.train(config(str(package)), first, find_weights=zoo.initial_weights)
-    assert_has_weights(job.evaluated().encoder, "named-rodent", "encoder.")
+    assert_has_weights(job.evaluated().encoder, "named-rodent-v2", "encoder.")
     shutil.rmtree(package)
     train(config(str(package), iterations=2), first, resume="auto")
     job = train(config(str(first)), second)  # the folder of a run needs no zoo
-    assert_has_weights(job.evaluated().encoder, "named-rodent", "encoder.")
+    assert_has_weights(job.evaluated().encoder, "named-rodent-v2", "encoder.")
     published = package_run(second, tmp_path / "mine", license="mit")
     training = json.loads((published / "config.json").read_bytes())["training"]
     assert training["pretrained"] == [{"part": "encoder", **RODENT}]
-    assert "`encoder`: `named-rodent`, licence: apache-2.0" in (published / "README.md").read_text()
+    card = (published / "README.md").read_text()
+    assert "`encoder`: `named-rodent-v2`, licence: apache-2.0" in card
 
 
 def test_the_backbones_of_an_entry_follow_their_part(tmp_path, monkeypatch):
-    model = zoo.load("named-rodent")
+    model = zoo.load("named-rodent-v2")
     rows = [{"part": f"{part}.stem", "name": part} for part in ("encoder", "instance_detector")]
     model.package.config["training"]["pretrained"] = rows
     monkeypatch.setitem(initial_weights.__globals__, "load", lambda ref: model)
-    cfg = load_config("rodent_detector_v2")
-    assert start(cfg, cfg["train"]["init"], tmp_path)[1]["pretrained_backbones"] == [
+    cfg = load_config("rodent_detector_generated")
+    assert start(cfg, FROM_DETECTOR, tmp_path)[1]["pretrained_backbones"] == [
         {"part": "detector.stem", "name": "instance_detector"},
         {"part": "detector", **RODENT},
     ]

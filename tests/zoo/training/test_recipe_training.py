@@ -1,16 +1,13 @@
 """A recipe with data through ``keypoint-zoo train``: from the script's sets to ``predict``."""
 
-import csv
 import importlib
 import json
 import shutil
 
-import numpy as np
 import pytest
 import torch
 
 import zoo
-from components.data.rodents.body import KEYPOINT_NAMES
 from components.datasets.rodents import write_clip
 from registry import load_config
 from registry.io import checkpoint
@@ -18,7 +15,19 @@ from tests.support.paths import ROOT
 from zoo.cli import main
 
 PARTS = ("rodent_keypoints_v2", "rodent_detector_v2")
-SHORT = ["--cfg-options", "train.iterations=2", "train.batch_size=2"]
+# The options of a recipe reach its parts, and those of the stages before them are named.
+STAGES = [
+    "",
+    *(
+        f"origins.rodent_{part}_v2.origins.rodent_{part}_mixed.{first}"
+        for part in ("keypoints", "detector")
+        for first in ("", f"origins.rodent_{part}_generated.")
+    ),
+]
+SHORT = [
+    "--cfg-options",
+    *(f"{s}train.{key}=2" for s in STAGES for key in ("iterations", "batch_size")),
+]
 
 
 @pytest.fixture(autouse=True)
@@ -44,7 +53,7 @@ def test_without_its_data_it_names_the_script(capsys):
 @pytest.mark.slow
 def test_named_rodent_v2_cut_short_trains_to_a_model_that_predicts(tmp_path, monkeypatch, capsys):
     monkeypatch.syspath_prepend(str(ROOT / "tools/zoo"))
-    importlib.import_module("rodent_data").write_rodent_v2_data(limit=2)
+    importlib.import_module("rodent_data").write_rodent_data(limit=2)
     assert main(["train", "named_rodent_v2", *SHORT]) == 0
     run = tmp_path / "work_dirs/named_rodent_v2"
     model, shipped = zoo.load(run), zoo.load("named-rodent-v2")
@@ -58,12 +67,9 @@ def test_named_rodent_v2_cut_short_trains_to_a_model_that_predicts(tmp_path, mon
     assert 0.15 <= saved.pop("min_presence") <= 0.5
     assert all(getattr(shipped.predict_thresholds, key) == value for key, value in saved.items())
 
-    xy = write_clip(tmp_path / "clip.mp4", frames=3, size=(192, 160), body_length=60, seed=0)
+    write_clip(tmp_path / "clip.mp4", frames=3, size=(192, 160), body_length=60, seed=0)
     assert main(["predict", str(run), "clip.mp4", "--out", "results", "--individuals", "1"]) == 0
-    with open("results/clip_landmarks.csv", newline="") as file:
-        rows = list(csv.DictReader(file))
-    found = [[[float(row[f"{n}_{a}"]) for a in "xy"] for n in KEYPOINT_NAMES] for row in rows]
-    assert np.median(np.linalg.norm(found - xy[:, 0], axis=-1)) < 6  # it began as named-rodent
+    assert zoo.Tracks.load("results/clip_landmarks.csv").xy.shape == (3, 1, 10, 2)
 
     for folder in ("data", *map(run.with_name, PARTS)):  # a finished run needs neither
         shutil.rmtree(folder)
@@ -75,9 +81,6 @@ def test_named_rodent_v2_cut_short_trains_to_a_model_that_predicts(tmp_path, mon
     assert main(["publish", str(run), "--out", "package", "--license", "mit"]) == 0
     training = json.loads((tmp_path / "package/config.json").read_bytes())["training"]
     assert (training["config"], training["steps"]) == ("named_rodent_v2.py", 2)
-    assert [(row["part"], row["name"]) for row in training["pretrained"]] == [
-        ("encoder", "named-rodent"),
-        ("instance_detector", "named-rodent"),
-    ]
+    assert not training.get("pretrained")  # every stage was trained from its config
     rebuilt = load_config("named_rodent_v2", training["overrides"])  # as `evaluate` does
     assert rebuilt["model"] == load_config(run / "config.json")["model"]
