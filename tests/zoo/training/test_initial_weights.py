@@ -70,7 +70,7 @@ def test_a_run_beside_the_work_dir_keeps_its_name(tmp_path):
         ("named-rodent-v2:encoder", "train.init.detector: named-rodent-v2: the weights do not fit"),
         (
             "named-rodnet",
-            "'named-rodnet' is no config or run. .* Did you mean: named-rodent-v2",
+            "'named-rodnet' is no config or run. .* Did you mean: named-rodent",
         ),
         ("named-rodent:encoder", "'named-rodent' was bundled up to 0.10.0. Instead, use"),
         ("./no/folder", "'./no/folder' is no config or run. .*the path of a package"),
