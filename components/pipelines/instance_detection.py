@@ -18,7 +18,7 @@ from registry.roles import PIPELINES
 class InstanceDetection(BasePipeline):
     """Pass a batch through a detector, whose outputs the losses read.
 
-    Other configs take the trained detector with ``train.init``, as ``named_ensemble`` does.
+    Other configs take the trained detector with ``train.init``, as ``named_ensemble_v2`` does.
 
     Args:
         detector: such as ``detectors/centernet``.

@@ -24,10 +24,12 @@ class Rendering:
         self.driver = find_method(pipeline, "driver")
         self.working_size = getattr(pipeline, "working_size", None)
         self.layer_names: Sequence[str] = find_layer_names(pipeline)
-        # the pipeline's own method, since a loaded model would resize the images
-        self.predict = partial(
-            getattr(pipeline, "pipeline_class", type(pipeline)).predict, pipeline
-        )
+        self._pipeline = pipeline
+
+    def predict(self, images: Tensor) -> Outputs:
+        """Return what the pipeline's own ``predict`` does; a loaded model would resize images."""
+        pipeline = self._pipeline
+        return getattr(pipeline, "pipeline_class", type(pipeline)).predict(pipeline, images)
 
 
 def as_renders(pipeline: Any) -> Renders | None:

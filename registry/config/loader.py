@@ -174,6 +174,7 @@ def _resolve_config(
     data: Path | None,
     saved_dirs: Sequence[Path],
     chain: tuple[str, ...] = (),
+    recipe_options: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
     """Read, override, check and complete a config, and then each of its init configs.
 
@@ -182,6 +183,7 @@ def _resolve_config(
         options, data: see :func:`load_config`.
         saved_dirs: folders of saved configs, from which no plugin is imported.
         chain: names of the init configs that led here; empty for the requested config.
+        recipe_options: those that a recipe passes to its parts, and these to their earlier stages.
     """
     files = [] if is_resolved(source) else inherited_files(Path(str(source)))
     edits: list[Edit] = []
@@ -190,11 +192,12 @@ def _resolve_config(
     import_plugins(cfg, options, saved_dirs)
 
     options, part_options = split_recipe_options(cfg, options)
+    part_options = {**(recipe_options or {}), **part_options}
     cfg, options = override(with_registered_names(cfg), options, edits)
     _check(cfg, source, files, options)
     _complete(cfg, files, edits, options)
 
-    resolve = partial(_resolve_config, data=data, saved_dirs=saved_dirs)
+    resolve = partial(_resolve_config, data=data, saved_dirs=saved_dirs, recipe_options=part_options)
     resolver = InitConfigResolver(resolve, source, data, files, edits, chain)
     init_configs = resolver.resolve_all(cfg, embedded, options, part_options)
     return {**cfg, "origins": init_configs} if init_configs else cfg

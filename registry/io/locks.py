@@ -29,7 +29,6 @@ from filelock import lock_descriptor
 from registry.errors import ConfigError
 from registry.findings import Finding
 
-LOCKS_SUPPORTED = True  # every supported system has locks, though a file system may not
 WINDOWS = sys.platform == "win32"  # where an open file can be neither renamed nor deleted
 STALE_AGE_S = 3600.0  # without locks, a file of this age in seconds counts as stale
 # A line of a lock file. After the tab are the start time of the process, and its descriptor.

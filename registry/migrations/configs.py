@@ -86,7 +86,7 @@ def _with_motion_group(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _migrate_poses(node: Node) -> Node:
     """Drop ``format``, which the file's suffix implies, and filters that keep every pose."""
-    no_filter = {"format": node.get("format"), "actions": [], "views": [], "stride": 1}
+    no_filter: Node = {"format": node.get("format"), "actions": [], "views": [], "stride": 1}
     return {key: value for key, value in node.items() if (key, value) not in no_filter.items()}
 
 

@@ -42,7 +42,8 @@ def config_of_model(file: Path, model: Mapping[str, Any]) -> Path:
     if file.name not in CORRECTED or file.parent.resolve() != SHIPPED_CONFIG_DIR.resolve():
         return file
     shipped = read_config(file, {})["model"]
-    if any(get_node(model, key) == get_node(shipped, key) for key in CORRECTED[file.name]):
+    # A correction may have set a key to None, which a former model lacks.
+    if any(get_node(model, key, "absent") == get_node(shipped, key) for key in CORRECTED[file.name]):
         return file
     return _unpack()[1][f"_uncorrected/{file.name}"]
 

@@ -10,6 +10,7 @@ from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.migrations.former_configs import config_of_model, find_former_config
 from tests.migrations.freeze_release import RELEASES
 from tests.support.cases import sweep
+from registry.composition.misfit import get_node
 
 
 def read_configs(version):
@@ -23,8 +24,8 @@ DELETED = [name for name in STORED if not (SHIPPED_CONFIG_DIR / f"{name}.py").is
 @pytest.mark.parametrize("name", sweep(DELETED, slow=["factorized_mouse", "forecast_puppets_gru"]))
 def test_a_deleted_config_resolves_as_in_its_release(name):
     cfg = load_config(find_former_config(f"{name}.py"))
-    for section in ("model", "data", "evaluate"):
-        assert cfg.get(section) == STORED[name].get(section)
+    for section in ("model", "data.fit", "data.test", "evaluate"):
+        assert get_node(cfg, section) == get_node(STORED[name], section)
 
 
 @pytest.mark.slow

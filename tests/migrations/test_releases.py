@@ -185,11 +185,10 @@ def test_a_set_with_a_former_option_gives_its_crops_and_can_be_continued(unpack)
     assert (store.crop_scale, store.finders) == (1.5, ["detectors/motion"])
     red, _, blue = store.image(0, 5)[16, 16].tolist()  # the animal is in the middle
     assert red > 120 > 40 > blue
-    before = Path("set/frames.sqlite").read_bytes()
-    words = ["frames", "--out", "set", "--size", 32, "--workers", 0, "--set"]
-    assert command("prepare", "video", *words, "crop_scale=1.5") == 0
-    assert command("prepare", "video", *words, "crop_scale=2.0") == 2
-    assert Path("set/frames.sqlite").read_bytes() == before
+    words = [shutil.copytree("frames", "more"), "--out", "set", "--size", 32, "--workers", 0]
+    assert command("prepare", "video", *words, "--set", "crop_scale=2.0") == 2
+    assert command("prepare", "video", *words, "--set", "crop_scale=1.5") == 0
+    assert FrameStore("set").lengths.tolist() == [10, 10]
 
 
 def test_regions_and_a_result_within_them_open(unpack):
@@ -198,8 +197,8 @@ def test_regions_and_a_result_within_them_open(unpack):
     assert (upper.name, lower.name) == ("upper", "lower")
     np.testing.assert_array_equal(lower.corners, [[0, 42], [111, 42], [111, 79], [0, 79]])
     tracks = zoo.Tracks.load("results/frames_tracks.npz")
-    assert tracks.individuals == ("upper", "lower")
-    assert np.nanmax(tracks.xy[:, 0, :, 1]) < 41 < np.nanmin(tracks.xy[:, 1, :, 1])
+    heights = dict(zip(tracks.individuals, tracks.xy[..., 1].swapaxes(0, 1)))
+    assert np.nanmax(heights["upper"]) < 41 < np.nanmin(heights["lower"])
 
 
 @pytest.mark.slow

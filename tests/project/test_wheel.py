@@ -108,7 +108,7 @@ def test_folders_named_like_the_packages_do_not_hide_an_editable_install(editabl
         "assert 'encoders/stem' in registry.ENCODERS.names()\n"
         "assert 'factorized-bbc' in zoo.names()\n"
         "print(zoo.__file__, registry.__file__, components.__file__, sep='\\n')\n"
-        "print(registry.config.files.find_config('factorized_bbc'))"
+        "print(registry.config.files.locate_config('factorized_bbc'))"
     )
     files = run(editable, "-E", "-c", code, cwd=tmp_path).splitlines()
     source = wheel.parent / "source"
@@ -120,7 +120,7 @@ def test_folders_named_like_the_packages_do_not_hide_an_editable_install(editabl
 def test_the_wheel_holds_the_packages_and_nothing_else(wheel):
     with zipfile.ZipFile(wheel) as archive:
         names = set(archive.namelist())
-        entry_points = archive.read("keypoint_zoo-0.10.0.dist-info/entry_points.txt").decode()
+        entry_points = archive.read("keypoint_zoo-0.11.0.dist-info/entry_points.txt").decode()
     expected = {
         path.relative_to(ROOT).as_posix()
         for folder in ("registry", "components", "zoo")
@@ -131,15 +131,15 @@ def test_the_wheel_holds_the_packages_and_nothing_else(wheel):
     configs = {f"zoo/{path.relative_to(ROOT).as_posix()}" for path in files}
     assert len(configs) > 75
     assert {"registry/py.typed", "components/py.typed", "zoo/py.typed"} < expected
-    about = {name for name in names if name.startswith("keypoint_zoo-0.10.0.dist-info/")}
+    about = {name for name in names if name.startswith("keypoint_zoo-0.11.0.dist-info/")}
     template = {f"zoo/template/{path}" for path in new_plugin.TEMPLATE_FILES}
     assert names - about == expected | configs | template
-    assert "keypoint_zoo-0.10.0.dist-info/licenses/LICENSE" in about
+    assert "keypoint_zoo-0.11.0.dist-info/licenses/LICENSE" in about
     assert entry_points == "[console_scripts]\nkeypoint-zoo = zoo.cli.app:main\n"
 
 
 def test_bundled_entries_are_small_enough_for_the_wheel(wheel):
-    assert wheel.stat().st_size < 68e6
+    assert wheel.stat().st_size < 32e6
 
 
 def test_the_installed_package_works_without_the_checkout(python, tmp_path, monkeypatch):

@@ -332,7 +332,7 @@ def test_a_later_format_is_refused_with_what_to_do(where, folder):
     seal(folder, **({"format_version": 3} if where in ("manifest.json", "both") else {}))
     text = refuses(folder, FormatTooNewError)
     newest = 2 if where == "config.json" else 1
-    assert f"has format 3; this version (0.10.0) reads up to {newest}" in text
+    assert f"has format 3; this version (0.11.0) reads up to {newest}" in text
     assert "newer checkout of keypoint-zoo, or pin an older revision" in text
     if where == "config.json":
         assert "it needs >= 0.6" in text

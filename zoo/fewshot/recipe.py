@@ -22,8 +22,7 @@ from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair, require_square
 from zoo.moved_projects import PATH_KEYS, frames_key
 
-RECIPE, PIXEL_CONFIG = "named_ensemble", "named_frames"
-DEFAULT_RECIPE = "named_ensemble_v2"  # adds variables to `RECIPE`, which users copy
+DEFAULT_RECIPE = "named_ensemble_v2"
 STUDENT_RECIPE, STUDENT_TYPE = "named_student", "pipelines/student"
 PIXELS, FEATURES, DETECTOR = TRAINED_PARTS = ("encoder", "feature_encoder", "instance_detector")
 DETECTOR_VARIABLES = ("crop_sides", "input_side", "single")
@@ -36,7 +35,7 @@ Config = dict[str, Any]
 
 @dataclass(frozen=True)
 class Recipe:
-    """A resolved recipe, such as ``named_ensemble``.
+    """A resolved recipe, such as ``named_ensemble_v2``.
 
     Attributes:
         file: where it was read from.
@@ -92,7 +91,7 @@ class Recipe:
         if detector is not None and is_trainable(detector) and DETECTOR not in self.configs:
             raise ConfigError(
                 f"{self.file}: model.{DETECTOR} has parameters, but train.init names no config "
-                "that trains them. Add one, as named_ensemble does."
+                "that trains them. Add one, as named_ensemble_v2 does."
             )
         for part, cfg in self.configs.items():
             prefix = "" if part == PIXELS else f"origins.{_init_of(self.cfg, part)[0]}."
@@ -214,7 +213,7 @@ def _find_configs(file: Path, written: Config, shipped: Config) -> dict[str, Pat
     if not is_recipe(written) or "model" not in written or {"data", "evaluate"} & written.keys():
         raise ConfigError(
             f"{file} is no recipe, which has a model, train.init and no other training. Start from "
-            f"a copy of {locate_config(RECIPE)}."
+            f"a copy of {locate_config(DEFAULT_RECIPE)}."
         )
     if unknown := sorted(unused_variables(file) & _variables(written).keys() - shipped.keys()):
         hint = did_you_mean(unknown[0], _variables(shipped))

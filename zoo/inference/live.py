@@ -76,7 +76,7 @@ class LivePredictor:
         ValueError: ``example`` is no frame.
 
     Example:
-        ``live = zoo.LivePredictor("named-mouse", bgr=True)``; then, for each frame of a
+        ``live = zoo.LivePredictor("named-rodent-v2", bgr=True)``; then, for each frame of a
         ``cv2.VideoCapture``, ``xy, confidence = live(frame)``, and
         ``xy[0, live.names.index("snout")]`` is x and y.
     """

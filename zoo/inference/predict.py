@@ -158,7 +158,7 @@ def predict(
         TypeError: the source is none of these things.
 
     Example:
-        ``tracks = zoo.predict("named-treadmill", "clip.mp4", crop=True)``; then
+        ``tracks = zoo.predict("named-rodent-v2", "clip.mp4")``; then
         ``tracks.xy[:, 0, tracks.names.index("nose")]`` is the path of the nose, (T, 2).
     """
     given = check_source(source)

@@ -11,6 +11,7 @@ from zoo.models.installed import store
 from zoo.models.locate import open_installed
 from zoo.package import reader as package_reader
 from zoo.package import writer as package_writer
+from zoo.catalog.former import is_former
 
 
 def doctor(
@@ -68,6 +69,8 @@ def _check_installed() -> list[str]:
     problems, entries = [], index.all_entries()
     for name in store.names():
         entry = entries.get(name)
+        if entry is None and is_former(name):  # its weights still load by that name
+            continue
         if entry is None or entry.weights != "none":
             reason = "there is no such entry" if entry is None else "the entry has its own"
             problems.append(

@@ -128,6 +128,7 @@ def load(
         model = load_package(
             located.package, entry=located.entry, overrides=overrides, strict=strict, access=options
         )
+        _apply_entry(model)
     if overrides:
         model.overrides = dict(overrides)
     model = model.to(device=device, dtype=dtype or torch.float32).train(train)
@@ -220,6 +221,13 @@ def load_package(
     if strict and not overrides:  # otherwise it is the caller's model, not the package's
         _check_inference(model, package, num_elements)
     return model
+
+
+def _apply_entry(model: Model) -> None:
+    """Give a model whose package names no finder the one that its entry names."""
+    entry, preprocess = model.entry, model.preprocess
+    if entry.finder and preprocess is not None and preprocess.finder is None:
+        model.preprocess = replace(preprocess, finder={"type": entry.finder})
 
 
 def best_device() -> str:

@@ -17,7 +17,7 @@ from components.data.store.reader import FrameStore
 from components.losses.annotated import Annotated
 from components.ops.stats.calibration import TOLERANCE
 from registry.build import build, build_model
-from registry.config.files import find_config
+from registry.config.files import locate_config
 from registry.config.loader import load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
@@ -591,7 +591,7 @@ def test_an_option_for_a_part_that_is_already_trained_is_refused(option, named, 
 def test_parts_that_need_no_training_can_be_replaced_in_a_finished_fit(fitted, tmp_path):
     project = shutil.copytree(fitted.folder.parent, tmp_path / "project")
     text = (
-        find_config("named_ensemble_v2")
+        locate_config("named_ensemble_v2")
         .read_text()
         .replace("bottlenecks/median", "bottlenecks/peak")
     )

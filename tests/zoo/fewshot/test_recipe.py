@@ -5,7 +5,7 @@ from operator import getitem
 
 import pytest
 
-from registry.config.files import find_config
+from registry.config.files import locate_config
 from registry.errors import ConfigError
 from tests.support.cases import for_each
 from zoo.cli import main
@@ -18,7 +18,7 @@ def values(recipe, key):
 
 
 def copy_of(name, folder, old="", new="", as_name=None):
-    text = find_config(name).read_text()
+    text = locate_config(name).read_text()
     assert old in text
     file = folder / f"{as_name or name}.py"
     file.write_text(text.replace(old, new, 1))
