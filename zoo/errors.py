@@ -19,10 +19,6 @@ def escape_control_characters(text: str) -> str:
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
-class FormerNameWarning(DeprecationWarning):
-    """An entry was asked for by a name that its index will drop."""
-
-
 class UsageError(ValueError):
     """The command line is not valid, or the arguments of a call exclude each other."""
 

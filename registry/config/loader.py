@@ -197,7 +197,9 @@ def _resolve_config(
     _check(cfg, source, files, options)
     _complete(cfg, files, edits, options)
 
-    resolve = partial(_resolve_config, data=data, saved_dirs=saved_dirs, recipe_options=part_options)
+    resolve = partial(
+        _resolve_config, data=data, saved_dirs=saved_dirs, recipe_options=part_options
+    )
     resolver = InitConfigResolver(resolve, source, data, files, edits, chain)
     init_configs = resolver.resolve_all(cfg, embedded, options, part_options)
     return {**cfg, "origins": init_configs} if init_configs else cfg

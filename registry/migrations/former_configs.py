@@ -43,7 +43,9 @@ def config_of_model(file: Path, model: Mapping[str, Any]) -> Path:
         return file
     shipped = read_config(file, {})["model"]
     # A correction may have set a key to None, which a former model lacks.
-    if any(get_node(model, key, "absent") == get_node(shipped, key) for key in CORRECTED[file.name]):
+    if any(
+        get_node(model, key, "absent") == get_node(shipped, key) for key in CORRECTED[file.name]
+    ):
         return file
     return _unpack()[1][f"_uncorrected/{file.name}"]
 

@@ -6,11 +6,11 @@ import json
 import pytest
 
 from registry import load_config
+from registry.composition.misfit import get_node
 from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.migrations.former_configs import config_of_model, find_former_config
 from tests.migrations.freeze_release import RELEASES
 from tests.support.cases import sweep
-from registry.composition.misfit import get_node
 
 
 def read_configs(version):

@@ -8,7 +8,7 @@ import pytest
 import torch
 
 import zoo
-from components.rendering.methods import draws, find_layer_names
+from components.rendering.animation import as_renders, find_layer_names
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.catalog.index import all_entries
@@ -101,6 +101,6 @@ def test_each_output_beats_doing_nothing(name, tmp_path, monkeypatch):
         elif name == "flow-portraits":
             ratios = judge_portrait(model, gallery)
         else:
-            assert draws(model)
+            assert as_renders(model)
             ratios = judge_pictures(model, make_clip(model, gallery), tmp_path)
     assert max(ratios.values()) < 0.9, ratios

@@ -29,7 +29,7 @@ from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.former import describe_former, is_former
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
 from zoo.catalog.method import Method
-from zoo.errors import FormerNameWarning, PluginError, UnknownEntryError, ZooError
+from zoo.errors import PluginError, UnknownEntryError, ZooError
 from zoo.package import strict_json
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ def all_methods() -> dict[str, Method]:
 
 
 def find_entry(name: str) -> Entry:
-    """Return the entry of that name; an alias works with a ``DeprecationWarning``.
+    """Return the entry of that name.
 
     Raises:
         UnknownEntryError: it does not exist; similar names are suggested.
@@ -65,14 +65,6 @@ def find_entry(name: str) -> Entry:
     entries = all_entries()
     if name in entries:
         return entries[name]
-    for index in _all_indices():
-        if name in index.aliases:
-            new_name, until = index.aliases[name]
-            message = (
-                f"'{name}' is now called '{new_name}'; the old name will be removed in {until}."
-            )
-            warn_at_caller("former_name", message, FormerNameWarning)
-            return index.entries[new_name]
     if is_former(name):
         raise UnknownEntryError(describe_former(name))
     import difflib
@@ -97,8 +89,8 @@ def find_entry(name: str) -> Entry:
 
 
 def is_known(name: str) -> bool:
-    """Return whether ``name`` is the name, or an alias, of an entry."""
-    return name in all_entries() or any(name in index.aliases for index in _all_indices())
+    """Return whether ``name`` is that of an entry."""
+    return name in all_entries()
 
 
 def plugin_problems() -> list[str]:

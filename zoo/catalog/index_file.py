@@ -9,8 +9,7 @@ An index is a JSON file::
                                   "architecture": "pipelines/reconstruction",
                                   "dataset": "bbc-pose", "summary": "One sentence.", ...},
                  "acme-net-bbc-20": {..., "config": "acme-net-bbc",
-                                     "options": {"num_landmarks": 20}}},
-     "aliases": {"acme-bbc": {"to": "acme-net-bbc", "until": "0.3"}}}
+                                     "options": {"num_landmarks": 20}}}}
 
 ``ROW_SCHEMA`` has all keys of a row. The weights are in ``package``, a folder below that of the
 file, or on the Hub at ``repo_id``, ``commit`` and ``digest`` together; without either, they are not
@@ -69,22 +68,19 @@ ROW_SCHEMA = {
     "finder?": TEXT,
 }
 METHOD_SCHEMA = {"title": TEXT, **{f"{key}?": TEXT for key in Method._field_defaults}}
-ALIAS_SCHEMA = {"to": TEXT, "until": TEXT}
 INDEX_SCHEMA = {
     "format_version": int,
     "methods?": {"*": METHOD_SCHEMA},
     "benchmarks?": {"*": BENCHMARK_SCHEMA},
     "entries": {"*": ROW_SCHEMA},
-    "aliases?": {"*": ALIAS_SCHEMA},
 }
 
 
 class Index(NamedTuple):
-    """The content of one index file; an alias is old name -> (new name, until)."""
+    """The content of one index file."""
 
     provider: str
     entries: dict[str, Entry]
-    aliases: dict[str, tuple[str, str]]
     methods: Mapping[str, Method] = {}
     benchmarks: Mapping[str, Mapping[str, Any]] = {}
 
@@ -109,13 +105,7 @@ def read_index(file: Path, provider: str, builtin: Index | None = None) -> Index
     for name, row in content["entries"].items():
         completed = _complete_row(row, methods, benchmarks, f"{file.name}: {name}")
         entries[name] = _parse_entry(name, completed, file, provider)
-    aliases = {old: (row["to"], row["until"]) for old, row in content.get("aliases", {}).items()}
-    for old, (new, _) in aliases.items():
-        if new not in entries or old in entries:
-            raise IntegrityError(
-                f"{file.name}: the alias '{old}' is the name of an entry, or does not lead to one."
-            )
-    return Index(provider, entries, aliases, methods, benchmarks)
+    return Index(provider, entries, methods, benchmarks)
 
 
 def _complete_row(

@@ -31,7 +31,6 @@ from zoo.errors import (
     FAILED,
     OK,
     USAGE,
-    FormerNameWarning,
     NoWeightsError,
     ZooError,
     escape_control_characters,
@@ -169,8 +168,6 @@ def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
     try:
         with warnings.catch_warnings(), contextlib.ExitStack() as stack:
             warnings.showwarning = _show_warning
-            # of an alias in a plugin's index; by default Python hides DeprecationWarning from users
-            warnings.simplefilter("default", FormerNameWarning)
             options = _parsed(args)
             if args[0] not in COMMANDS_WITHOUT_THREADS:
                 stack.enter_context(configure_threads())

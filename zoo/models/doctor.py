@@ -6,12 +6,12 @@ import os
 from pathlib import Path
 
 from zoo.catalog import index
+from zoo.catalog.former import is_former
 from zoo.errors import ZooError
 from zoo.models.installed import store
 from zoo.models.locate import open_installed
 from zoo.package import reader as package_reader
 from zoo.package import writer as package_writer
-from zoo.catalog.former import is_former
 
 
 def doctor(

@@ -14,17 +14,14 @@ from mmengine.registry import HOOKS as MMENGINE_HOOKS
 from mmengine.runner.priority import get_priority
 
 from registry.build import build, resolve
-from registry.config.runner_keys import as_list, runner_settings
-from registry.errors import ConfigError
+from registry.config.runner_keys import runner_settings
+from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
 from registry.roles import HOOKS
 from registry.training.engine import early_stopping
 from registry.training.engine.mmengine_classes import (
-    NoEffectError,
     build_class,
     registered_classes,
-    unknown_name_error,
-    warn_of_no_effect,
 )
 from registry.typecheck import get_arguments
 
@@ -50,36 +47,28 @@ NEVER_CALLED = (
 def hook_nodes(cfg: Mapping[str, Any]) -> list[tuple[str, Mapping[str, Any]]]:
     """Return path and config of the hooks of ``train.hooks``, and then of ``custom_hooks``."""
     own = (cfg.get("train") or {}).get("hooks", ())
-    usable = runner_settings(cfg).get("custom_hooks", ())
     return [(f"train.hooks[{index}]", node) for index, node in enumerate(own)] + [
         (f"custom_hooks[{index}]", node)
-        for index, node in enumerate(as_list(cfg.get("custom_hooks")))
-        if node in usable and node["type"] != "EMAHook"  # that one stands for train.ema
+        for index, node in enumerate(runner_settings(cfg).get("custom_hooks", ()))
+        if node["type"] != "EMAHook"  # that one stands for train.ema
     ]
 
 
 def build_hooks(cfg: Mapping[str, Any]) -> list[Any]:
-    """Return the hooks of a config; one of ``custom_hooks`` that cannot work here only warns.
+    """Return the hooks of a config.
 
     Raises:
-        ConfigError: the name or an argument of a hook is wrong.
+        ConfigError: the name or an argument of a hook is wrong, or it cannot work in our loop.
     """
-    hooks = []
-    for path, node in hook_nodes(cfg):
-        try:
-            hooks.append(_build_hook(node, path, cfg))
-        except NoEffectError as error:
-            if path.startswith("train."):
-                raise
-            warn_of_no_effect(error)
-    return hooks
+    return [_build_hook(node, path, cfg) for path, node in hook_nodes(cfg)]
 
 
 def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> Any:
     name, stock = node["type"], registered_classes(MMENGINE_HOOKS)
     is_ours = not isinstance(name, str) or "/" in name or HOOKS.find(name) is not None
     if not is_ours and name not in stock:
-        raise unknown_name_error(f"{path}: there is no hook", name, [*stock, *HOOKS.class_names()])
+        hint = did_you_mean(name, [*stock, *HOOKS.class_names()])
+        raise ConfigError(f"{path}: there is no hook '{name}'.{hint}")
     cls = resolve(name, path, "hooks") if is_ours else stock[name]
     if not is_ours or path.startswith("custom_hooks"):
         _check_supported(cls, name, path)
@@ -113,15 +102,15 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
 
 
 def _check_supported(cls: Any, name: str, path: str) -> None:
-    """Raise NoEffectError for a hook that needs another loop, or does the work of ours."""
+    """Raise ConfigError for a hook that needs another loop, or does the work of ours."""
     if not (isinstance(cls, type) and issubclass(cls, Hook)):
         return
     for base, reason in UNSUPPORTED_HOOKS.items():
         if issubclass(cls, getattr(mmengine_hooks, base)):
-            raise NoEffectError(f"{path}: {name} is not supported, as {reason}.")
+            raise ConfigError(f"{path}: {name} is not supported, as {reason}.")
     for method in NEVER_CALLED if path.startswith("custom_hooks") else ():
         if getattr(cls, method) is not getattr(Hook, method):
-            raise NoEffectError(
+            raise ConfigError(
                 f"{path}: {name}.{method} would never be called, as the metrics are not computed "
                 "in a loop of mmengine. Use after_val_epoch or after_train."
             )

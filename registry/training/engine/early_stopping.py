@@ -9,8 +9,8 @@ from mmengine.hooks import EarlyStoppingHook
 
 from registry.build import build
 from registry.config.sections import parse_section
+from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
-from registry.training.engine.mmengine_classes import NoEffectError, unknown_name_error
 
 Node = Mapping[str, Any]
 
@@ -22,10 +22,11 @@ def metric_rule(monitor: Any, cfg: Mapping[str, Any], path: str) -> str:
         ConfigError: the hook at ``path`` cannot monitor it.
     """
     if parse_section(cfg, "data").val is None or not parse_section(cfg, "train").evaluate_every:
-        raise NoEffectError(f"{path}: early stopping needs data.val and train.evaluate_every.")
+        raise ConfigError(f"{path}: early stopping needs data.val and train.evaluate_every.")
     metrics = parse_section(cfg, "evaluate").metrics
     if str(monitor) not in metrics:
-        raise unknown_name_error(f"{path}: evaluate.metrics has no", str(monitor), metrics)
+        hint = did_you_mean(str(monitor), metrics)
+        raise ConfigError(f"{path}: evaluate.metrics has no '{monitor}'.{hint}")
     metric = build(metrics[monitor], f"evaluate.metrics.{monitor}", "metrics")
     return "greater" if metric.higher_is_better else "less"
 

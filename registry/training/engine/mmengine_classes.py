@@ -3,35 +3,13 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Collection, Mapping
-from difflib import get_close_matches
+from collections.abc import Mapping
 from typing import Any
 
 from mmengine.registry import Registry
 
 from registry.config.runner_keys import check_has_type
 from registry.errors import ConfigError, did_you_mean, format_error
-from registry.findings import Finding, warn
-
-MIN_TYPO_SIMILARITY = 0.87  # two hooks of mmpose and mmengine can have 0.84
-
-
-class NoEffectError(ConfigError):
-    """A hook or a scheduler, perhaps left over from another library, cannot work here."""
-
-
-def unknown_name_error(text: str, name: str, known: Collection[str]) -> ConfigError:
-    """Return a ConfigError for a misspelt name, and a NoEffectError for any other."""
-    is_typo = get_close_matches(name, known, cutoff=MIN_TYPO_SIMILARITY)
-    return (ConfigError if is_typo else NoEffectError)(
-        f"{text} '{name}'.{did_you_mean(name, known)}"
-    )
-
-
-def warn_of_no_effect(error: NoEffectError) -> None:
-    """Say that a hook or a scheduler is left out, as in a config that was copied from mmpose."""
-    message = "{error} It is ignored."
-    warn(Finding("ignored_key", message, error=error))
 
 
 def registered_classes(registry: Registry) -> dict[str, Any]:
@@ -51,7 +29,9 @@ def find_class(registry: Registry, node: Any, path: str) -> Any:
     check_has_type(node, path)
     classes, name = registered_classes(registry), node["type"]
     if name not in classes:
-        raise unknown_name_error(f"{path}: mmengine has no {registry.name}", name, classes)
+        raise ConfigError(
+            f"{path}: mmengine has no {registry.name} '{name}'.{did_you_mean(name, classes)}"
+        )
     known = _keyword_names(classes[name])
     for key in node:
         if key != "type" and known is not None and key not in known:

@@ -18,7 +18,7 @@ from torch import nn
 from registry.config.runner_keys import as_list, check_keys, runner_settings
 from registry.config.sections import Train
 from registry.errors import ConfigError, did_you_mean, format_error
-from registry.training.engine.mmengine_classes import NoEffectError, build_class, warn_of_no_effect
+from registry.training.engine.mmengine_classes import build_class
 from registry.training.optim.muon import Muon
 from registry.training.step import TrainModule
 
@@ -186,12 +186,8 @@ def build_schedulers(nodes: Any, optim_wrapper: Any, iterations: int, start: int
         node = {key: value for key, value in node.items() if key != "convert_to_iter_based"}
         if isinstance(node.get("begin"), int) and node["begin"] >= iterations:
             node.setdefault("end", node["begin"] + 1)  # a trial run may stop before it begins
-        try:
-            schedulers.append(
-                build_class(PARAM_SCHEDULERS, {"end": iterations, **node}, path, optim_wrapper)
-            )
-        except NoEffectError as error:
-            warn_of_no_effect(error)
+        node = {"end": iterations, **node}
+        schedulers.append(build_class(PARAM_SCHEDULERS, node, path, optim_wrapper))
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Detected call of `scheduler.step")
         for _ in range(start if schedulers else 0):

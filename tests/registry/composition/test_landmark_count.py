@@ -1,14 +1,11 @@
 """A model has the number of landmarks that its config states, and a run keeps its own."""
 
-import json
-
 import pytest
 import torch
 from torch import nn
 
 import registry
 from registry import ConfigError, load_config
-from registry._compat.stored_sizes import with_stored_sizes
 from registry.training.runner import train
 from registry.training.trial.dry_run import dry_run
 
@@ -99,19 +96,3 @@ def test_a_run_that_began_with_the_default_number_resumes_with_it(load, tmp_path
     other = load(OWN.format(IMM), {"num_landmarks": 4, "train.iterations": 3})
     with pytest.raises(ConfigError, match="trained with a different model"):
         train(other, tmp_path / "run", resume="auto")
-
-
-def test_a_run_keeps_a_head_that_was_once_inserted_but_no_other_difference(load):
-    cfg = load(CHILD)
-    stored = json.loads(json.dumps(cfg))
-    head = dict(type="encoders/head", map_channels=6, out_channels=16)
-    stored["model"]["encoder"] = head | {"encoder": stored["model"]["encoder"]}
-    stored["model"]["decoder"]["num_landmarks"] = 16
-    stored.pop("inferred_values", None)
-    stored["worked_out"] = [
-        "model.encoder: encoders/head is put on encoders/imm, with map_channels=6, out_channels=16",
-        "model.decoder.num_landmarks = 16, worked out from its neighbours",
-    ]
-    assert with_stored_sizes(cfg, stored)["model"] == stored["model"]
-    wider = load(CHILD, {"model.encoder.width": 4})
-    assert with_stored_sizes(wider, stored) is wider

@@ -8,7 +8,6 @@ import yaml
 from mmengine import Config
 
 from registry import ConfigError, load_config
-from registry._compat.configs import translate_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from tests.support.paths import ROOT
@@ -45,7 +44,7 @@ def test_a_variant_is_one_level_deep_and_reads_alike_in_mmengine():
     assert children
     for path in VARIANTS:
         cfg = {key: value for key, value in load_config(path).items() if key != "origins"}
-        assert cfg == translate_config(as_mmengine_reads(path)), path  # without empty new arguments
+        assert cfg == as_mmengine_reads(path), path
         assert not any(f'_base_ = "{other.name}"' in path.read_text() for other in children)
 
 

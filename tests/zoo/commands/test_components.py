@@ -10,7 +10,6 @@ from typing import Literal, get_args, get_origin, get_type_hints
 import pytest
 
 from registry import ROLES, docstrings, plugins
-from registry._compat.signatures import current_signature
 from registry.errors import ConfigError
 from tests.support.cases import for_each
 from zoo.cli.output import UsageError
@@ -32,7 +31,7 @@ def test_what_is_read_is_what_the_class_takes(name):
     doc = docstrings.read_component_doc(name)
     parameters = {
         name: parameter
-        for name, parameter in current_signature(cls).parameters.items()
+        for name, parameter in inspect.signature(cls).parameters.items()
         if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
     }
     assert [argument.name for argument in doc.arguments] == list(parameters)

@@ -28,8 +28,6 @@ from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.recordings import floor
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk, truth
-from zoo._compat import released_self_training
-from zoo._compat.released_fit import find_failed_trials
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
 from zoo.distillation import students
@@ -248,14 +246,6 @@ def test_how_far_poses_are_turned_is_seen_whatever_they_lack():
     assert rotation_spread(np.stack(poses)[:, :1]) == 180
 
 
-def test_a_trial_that_has_not_learned_is_seen_by_its_points():
-    points = np.random.default_rng(0).uniform(-0.5, 0.5, (1, 20, 3, 2)).repeat(4, axis=0)
-    points[1:] += np.reshape([0.02, 0.03, 0.05], (3, 1, 1, 1))
-    assert not find_failed_trials(points).any()
-    points[2] = points[2].mean(axis=0)  # the same in all frames
-    assert find_failed_trials(points).tolist() == [False, True, False]
-
-
 def test_a_trial_is_not_tested_on_points_that_it_could_hardly_learn():
     points = np.ones((9, 3, 2))  # three frames for each trial
     points[3:, 1] = np.nan  # the first has all labels of the second point
@@ -389,31 +379,6 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
     assert_same_weights(run / "package", fitted.folder)
 
 
-@pytest.mark.exhaustive
-def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_path, monkeypatch):
-    """Release 0.2.0 wrote first_NAME/ beside NAME/; here, on another machine."""
-    project = tmp_path / "project"
-    run, data = project / "named", shutil.copytree(fitted.folder.with_name("set"), project / "set")
-    (run / "trials" / "first_all").mkdir(parents=True)
-    shutil.copy(data / "points.csv", run / "trials")  # all that it has written at its start
-    before = zoo.fit(data, run, options=SMALL)
-    weights = zoo.load(run).state_dict()
-    assert zoo.load(run).entry.architecture == "pipelines/detector"
-    (run / "trials" / "first_all").rename(project / "first_named")
-    cfg = load_config(run / "config.json")
-    cfg["train"]["init"] = {"encoder": "first_named"}
-    cfg["data"]["train"] |= {"root": "/gone/set", "annotations": "/gone/first_named/learned.csv"}
-    (run / "config.json").write_text(json.dumps(cfg))
-    state = checkpoint.load(run / "last.pth")
-    checkpoint.save({**state, "config": json.dumps(cfg)}, run / "last.pth")
-    assert main(["evaluate", str(run), "--without-labels"]) == 0
-    monkeypatch.setattr(students, "train", lambda *_, **__: pytest.fail("trained again"))
-    result = zoo.fit(project / "set", run, options=SMALL)
-    assert result.expected_error == before.expected_error
-    torch.testing.assert_close(zoo.load(run).state_dict(), weights, atol=0, rtol=0)
-    assert (run / "trials" / "first_all" / "learned.csv").is_file()
-
-
 @pytest.mark.slow
 def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepared, tmp_path):
     args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(tmp_path / "set")]
@@ -422,16 +387,6 @@ def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepar
     run = shutil.copytree(fitted.folder, tmp_path / "named")
     with pytest.raises(ConfigError, match="the content of DATA has changed"):
         zoo.fit(tmp_path / "set", run, options=TINY)
-
-
-@pytest.mark.slow
-def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_path, monkeypatch):
-    run = shutil.copytree(fitted.folder, tmp_path / "named")
-    cfg = load_config(run / "trials/first_all/config.json")
-    trained = cfg["train"]["iterations"]
-    monkeypatch.setattr(released_self_training, "train_and_evaluate", lambda *_, **__: None)
-    with pytest.warns(UserWarning, match=f"stays at its {trained} iterations.*another --out"):
-        released_self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
 
 
 @pytest.mark.slow

@@ -14,11 +14,9 @@ from torch import nn
 import zoo
 from registry.build import build_model
 from registry.config.loader import load_config
-from registry.data.out_of_distribution import OodDetector
 from registry.roles import PIPELINES
 from tests.support.tiny.timm_backbone import timm_config
 from tests.support.zoo_packages import loadable_package
-from zoo._compat.predict_class import Predict
 from zoo.errors import UnknownEntryError
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.metadata import nested_backbones
@@ -63,13 +61,6 @@ def test_a_pipeline_without_predict_gains_none(model):
 
     drawing = zoo.Model.from_pipeline(Drawing(), entry=model.entry, keypoints={}, preprocess=None)
     assert not hasattr(drawing, "predict")
-
-
-def test_released_names_still_work(model):
-    assert torch.equal(Predict(model)(IMAGE).landmarks.xy, model.predict(IMAGE).landmarks.xy)
-    detector = OodDetector(images=1, quantiles={})
-    model.usual = detector
-    assert model.ood_detector is model.usual is detector
 
 
 def test_build_uses_the_namespace():

@@ -7,7 +7,6 @@ import hashlib
 import os
 import sqlite3
 import subprocess
-from importlib import import_module
 
 import cv2
 import numpy as np
@@ -192,12 +191,6 @@ def test_a_source_without_times_asks_for_fps(package, name, tmp_path, capsys):
     for rate in ("0", "nan", "inf"):
         assert main([*words, "tidy", "--fps", rate]) == 2
         assert "--fps must be a positive number" in capsys.readouterr().err
-
-
-def test_the_released_function_writes_files(package, tmp_path):
-    released = import_module("zoo._compat.predict_to_files").predict
-    (result,) = released(package, [encode(tmp_path / "a.mp4", 20)], tmp_path / "out", sure=0.0)
-    assert (result.table.name, result.frames) == ("a_landmarks.csv", NUM_FRAMES)
 
 
 @pytest.mark.slow
