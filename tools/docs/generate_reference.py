@@ -109,8 +109,9 @@ def api_page() -> Iterator[str]:
     """Yield the blocks of the Python reference: an overview, then directives of mkdocstrings."""
     yield "# Python API"
     yield (
-        "These names are public, and keep working in later releases. So do the "
-        "[registered names](components.md) and their arguments. Anything else is internal."
+        "These names are public, as are the [registered names](components.md) and their arguments. "
+        "Anything else is internal. A name that the guides or the tutorials show changes only with "
+        "an upgrade step in the changelog."
     )
     objects = {
         f"{package.__name__}.{name}": obj
