@@ -182,3 +182,7 @@ ROLES: dict[str, Role] = {
         *(DATASETS, READERS, TRANSFORMS, WARPS, METRICS, HOOKS),
     )
 }
+MODEL_ROLES = (  # the only roles whose components a package may name
+    *("encoders", "bottlenecks", "rasterizers", "decoders", "compositors", "motions"),
+    *("predictors", "priors", "detectors", "trackers", "pipelines"),
+)

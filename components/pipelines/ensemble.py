@@ -23,7 +23,6 @@ from registry.protocols import (
     HeatmapPrior,
     InstanceDetector,
     OnlineTracker,
-    Pipeline,
     Tracker,
 )
 from registry.roles import PIPELINES
@@ -86,7 +85,7 @@ class Ensemble(Detector):
         tta_flip_pairs: Sequence[Sequence[int]] | None = None,
         calibration: tuple[float, float, float] = UNCALIBRATED,
         min_mean_score: float = 0.0,
-        instance_detector: InstanceDetector | Pipeline | None = None,
+        instance_detector: InstanceDetector | None = None,
         tracker: Tracker | OnlineTracker | None = None,
         predict_thresholds: Mapping[str, float | bool | Sequence[float]] | None = None,
         edges: Sequence[tuple[int, int]] = (),

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from registry.config.sections import SECTIONS
 from registry.migrations.defaults import with_former_defaults
 from registry.migrations.renames import ARGUMENTS, COMPONENTS, VARIABLES
+from registry.roles import MODEL_ROLES, ROLES
 
 RELEASE_KEY = "written_by"  # of a config.json and of a checkpoint; files before 0.11.0 lack it
 
@@ -46,23 +47,28 @@ def migrate_architecture(architecture: Mapping[str, Any]) -> Node:
     if "type" in architecture["args"]:
         return dict(architecture)  # invalid, which the caller reports
     # A package spells out its defaults, so it only lacks the arguments that were added later.
-    args = migrate_components({**architecture["args"], "type": architecture["type"]})
+    # It may come from a stranger, and must not make us import what is no part of a model.
+    node = {**architecture["args"], "type": architecture["type"]}
+    args = migrate_components(node, roles=MODEL_ROLES)
     return {**architecture, "type": args.pop("type"), "args": args}
 
 
-def migrate_components(node: Any, release: str | None = None) -> Any:
-    """Return a copy of nested dicts and lists in which every component has today's form."""
+def migrate_components(
+    node: Any, release: str | None = None, roles: Collection[str] = ROLES
+) -> Any:
+    """Return a copy of nested dicts and lists, with the components of ``roles`` in today's form."""
     if isinstance(node, list):
-        return [migrate_components(value, release) for value in node]
+        return [migrate_components(value, release, roles) for value in node]
     if not isinstance(node, Mapping):
         return node
-    node = {key: migrate_components(value, release) for key, value in node.items()}
+    node = {key: migrate_components(value, release, roles) for key, value in node.items()}
     if not isinstance(node.get("type"), str):
         return node
     name = node["type"] = COMPONENTS.get(node["type"], node["type"])
     node = {ARGUMENTS.get(name, {}).get(key, key): value for key, value in node.items()}
     node = ADAPTERS[name](node) if name in ADAPTERS else node
-    return with_former_defaults(name, node, release) if "/" in name else node
+    role, slash, _ = name.partition("/")
+    return with_former_defaults(name, node, release) if slash and role in roles else node
 
 
 def parse_release(note: object) -> str | None:

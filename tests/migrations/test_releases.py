@@ -193,9 +193,11 @@ def test_a_set_with_a_former_option_gives_its_crops_and_can_be_continued(unpack)
 
 def test_regions_and_a_result_within_them_open(unpack):
     unpack("0.5.0")
-    upper, lower = read_regions("rig.yaml").regions
-    assert (upper.name, lower.name) == ("upper", "lower")
-    np.testing.assert_array_equal(lower.corners, [[0, 42], [111, 42], [111, 79], [0, 79]])
+    regions = {region.name: region for region in read_regions("rig.yaml").regions}
+    assert regions.keys() == {"upper", "lower"}
+    np.testing.assert_array_equal(
+        regions["lower"].corners, [[0, 42], [111, 42], [111, 79], [0, 79]]
+    )
     tracks = zoo.Tracks.load("results/frames_tracks.npz")
     heights = dict(zip(tracks.individuals, tracks.xy[..., 1].swapaxes(0, 1)))
     assert np.nanmax(heights["upper"]) < 41 < np.nanmin(heights["lower"])

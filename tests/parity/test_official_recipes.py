@@ -154,7 +154,7 @@ def test_a_swap_inherits_no_correction_that_means_something_else():
     assert "scale" not in cfg["data"]["transforms"][0]["driving_warp"]
 
 
-def test_muon_replaces_the_optimizer_of_dve():
-    cfg = load_config("dve_celeba", {"train.muon": 3.0})
+def test_muon_can_replace_the_optimizer_of_dve():
+    cfg = load_config("dve_celeba", {"train.muon": 3.0, "optim_wrapper": {}})
     assert cfg["train"]["muon"] == 3
-    assert "optim_wrapper" not in cfg
+    assert not cfg.get("optim_wrapper")

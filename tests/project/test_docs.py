@@ -241,7 +241,7 @@ def zoo_arguments(words: list[str]) -> list[str] | None:
             return words[i + 1 :]
         if word == "-m" and words[i + 1 : i + 2] == ["zoo"]:
             return words[i + 2 :]
-        if match := re.fullmatch(r"tools/(\w+)\.py", word):
+        if match := re.fullmatch(r"tools/(?!benchmark)(\w+)\.py", word):
             return [match[1], *words[i + 1 :]]
     return None
 

@@ -15,6 +15,7 @@ import pytest
 import torch
 from PIL import Image
 
+import zoo
 from components.data.media.video_writer import write_video
 from registry import load_config
 from registry.io import checkpoint
@@ -190,7 +191,8 @@ def test_train_writes_its_folder(run):
 
     state = checkpoint.load(work / "last.pth")
     assert state["iteration"] == ITERATIONS
-    assert json.loads(state["config"]) == json.loads((work / "config.json").read_text())
+    stored = json.loads((work / "config.json").read_text())
+    assert stored == {**json.loads(state["config"]), "written_by": zoo.__version__}
     assert not list(work.rglob(".*"))  # nothing half written
 
 

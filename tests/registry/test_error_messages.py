@@ -363,7 +363,6 @@ def test_a_checkpoint_survives_a_failing_write(tmp_path):
     ("name", "arguments", "limit"),
     [
         ("encoders/unet", {"stem_width": 0}, "at least 1"),
-        ("encoders/unet", {"first": 0}, "at least 1"),  # the former name of stem_width
         ("encoders/unet", {"down_widths": [8, 1000]}, "at most 999"),
         ("decoders/occlusion_aware", {"num_down_blocks": 1000}, "at most 999"),
         ("pipelines/forecast", {"train_context": 0}, "at least 1"),

@@ -72,7 +72,7 @@ def package_of(kind: str, folder: Path) -> Path:
         4, {"brightness": [0, 0.1, 0.2, 0.3, 0.4], "score": [0, 0.1, 0.2, 0.3, 0.4]}
     )
     model = tiny_model(cfg)
-    return zoo.save(model, folder, name=kind, license="mit", cfg=cfg, usual=usual)
+    return zoo.save(model, folder, name=kind, license="mit", cfg=cfg, ood_detector=usual)
 
 
 def places(node: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:

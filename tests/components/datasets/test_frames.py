@@ -9,8 +9,6 @@ import pytest
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
-from registry.data.digests import digest_training_data
-from registry.io.provenance import digest_files, write_record
 from registry.roles import DATASETS
 from zoo.cli import main
 
@@ -343,8 +341,3 @@ def test_labels_stay_with_their_images_beside_a_damaged_one(tmp_path):
     frames = Frames(root=str(tmp_path), image_size=8, annotations=str(labels), labelled_only=True)
     found = {item["name"][-1]: item["keypoints"][0, 0] for item in frames}
     assert found == pytest.approx({"a": -0.5, "c": 0.5})
-
-    # A run of an earlier release has the digest of all files.
-    former = {"data.train": digest_files([*sorted(tmp_path.glob("*.png")), labels])}
-    write_record(tmp_path / "run", "train", former)
-    assert digest_training_data(lambda _: frames, tmp_path / "run", ["train"]) == former

@@ -13,7 +13,7 @@ from torch import nn
 import registry
 import zoo
 from components.base_pipeline import BasePipeline, RenderingPipeline, critic_scores
-from components.pipelines.detector import Detector
+from components.pipelines.ensemble import Ensemble
 from components.wiring.connections import connect_detector
 from registry import ConfigError, load_config
 from registry.config.sections import parse_section
@@ -299,7 +299,7 @@ def test_unused_parameters_are_found_for_distributed_training(configure):
 
 
 def test_the_trial_warns_of_a_find_landmarks_that_is_never_called(configure):
-    class Mirrored(Detector):
+    class Mirrored(Ensemble):
         def find_landmarks(self, images):
             return super().find_landmarks(images.flip(-1))
 

@@ -5,8 +5,7 @@ import torch
 from torch import nn
 
 import registry
-from registry import ConfigError, load_config
-from registry.training.runner import train
+from registry import load_config
 from registry.training.trial.dry_run import dry_run
 
 OWN = """
@@ -82,17 +81,3 @@ def test_a_swap_keeps_the_number_that_a_child_or_a_saved_config_has_chosen(load)
         assert cfg["model"]["encoder"] == IMM | {"num_landmarks": 6}
     cfg = load(CHILD, {"model.decoder": dict(type="decoders/light_unet", width=2)})
     assert cfg["model"]["decoder"]["num_landmarks"] == count(cfg) == 6
-
-
-@pytest.mark.slow
-def test_a_run_that_began_with_the_default_number_resumes_with_it(load, tmp_path):
-    former = load(OWN.format(IMM))
-    former["model"]["encoder"] = IMM
-    del former["worked_out"], former["inferred_values"]
-    with pytest.warns(UserWarning, match="finds 16 landmarks"):
-        train(former, tmp_path / "run")
-    job = train(load(OWN.format(IMM), {"train.iterations": 2}), tmp_path / "run", resume="auto")
-    assert (job.iteration, count(job.cfg)) == (2, 16)
-    other = load(OWN.format(IMM), {"num_landmarks": 4, "train.iterations": 3})
-    with pytest.raises(ConfigError, match="trained with a different model"):
-        train(other, tmp_path / "run", resume="auto")

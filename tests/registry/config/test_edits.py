@@ -1,6 +1,5 @@
 """What the user wrote last holds: in variables, in changed types and in the values of options."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -8,7 +7,6 @@ import pytest
 from registry import ConfigError, build, load_config
 from registry.composition.misfit import find_parts
 from registry.config.options import parse_options
-from registry.training.resume_checks import config_difference
 
 MODEL = "model = dict(encoder=dict(width=width))"
 PIXEL = "losses = dict(frame_difference=dict(type='losses/pixel'))"
@@ -162,15 +160,3 @@ def test_imms_decoder_draws_from_0_to_1_in_place_of_another():
     assert load_config("factorized_puppets", swap)["model"]["decoder"]["white_level"] == 1
     given = load_config("factorized_puppets", swap | {"model.decoder.white_level": 255.0})
     assert given["model"]["decoder"]["white_level"] == 255
-
-
-@pytest.mark.slow
-def test_a_run_resumes_with_an_argument_that_it_has_inherited():
-    cfg = load_config("bkind_puppets", {"model.encoder.type": "encoders/pretrained"})
-    stored = json.loads(json.dumps(cfg))
-    parts = find_parts(stored["model"]).values()
-    [backbone] = [node for node in parts if node["type"] == "encoders/pretrained"]
-    backbone["weights"] = "random"
-    assert config_difference(stored, cfg, whole_run=False) is None
-    backbone["frozen"] = False
-    assert config_difference(stored, cfg, whole_run=False) == "model"

@@ -57,15 +57,6 @@ def test_a_run_resumes_and_publishes_alike_with_other_words(tmp_path, monkeypatc
     torch.testing.assert_close(other_weights, weights, rtol=0, atol=0)
 
 
-@pytest.mark.slow
-@pytest.mark.usefixtures("short_summaries")
-def test_a_new_run_that_looks_like_an_old_one_is_not_taken_for_one(tmp_path, capsys):
-    option = "data.transforms.0={'type':'transforms/color_jitter'}"
-    assert train("zhang_puppets", tmp_path, option, 1) == 0
-    assert train("zhang_puppets", tmp_path, "", 2) == 2
-    assert "different data.transforms" in capsys.readouterr().err
-
-
 @pytest.mark.parametrize("text", ["{", "7", '{"hardware": 3}', '{"inferred": [1]}', None])
 def test_a_damaged_record_is_named(text, tmp_path):
     with pytest.raises(ConfigError, match="damaged record"):

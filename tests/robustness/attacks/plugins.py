@@ -300,9 +300,6 @@ def indices() -> dict[str, Callable[[Path], None]]:
         "options a text": rows(options="x"),
         "a config that leads up": rows(config="../../x"),
         "our name": {"format_version": 1, "entries": {"factorized-puppets": row}},
-        "an alias to nothing": {**rows(), "aliases": {"old": {"to": "nosuch", "until": "1"}}},
-        "an alias of our name": {**rows(), "aliases": {
-            "factorized-puppets": {"to": "acme-net", "until": "1"}}},
         "a named pipe": os.mkfifo, "a folder": os.mkdir,
         "a loop of links": lambda file: os.symlink(file.name, file),
         "a link to /dev/zero": lambda file: os.symlink("/dev/zero", file),

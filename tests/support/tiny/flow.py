@@ -10,7 +10,8 @@ model = dict(
     bottleneck=dict(type="bottlenecks/affine", num_landmarks=num_landmarks),
     motion=dict(type="motions/dense_motion", num_landmarks=num_landmarks, stride=2,
                 width=4, max_width=8, depth=2),
-    decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8, downs=1, blocks=1),
+    decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8,
+                 num_down_blocks=1, blocks=1),
 )
 losses = dict(
     agreement=dict(type="losses/flow_agreement"),

@@ -18,7 +18,8 @@ model = dict(
     bottleneck=dict(type="bottlenecks/affine", num_landmarks=4),
     motion=dict(type="motions/dense_motion", num_landmarks=4, stride=2, width=4, max_width=8,
                 depth=3),
-    decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8, downs=1, blocks=1),
+    decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8,
+                 num_down_blocks=1, blocks=1),
 )
 data = dict(test=dict(type="datasets/first_source", frame_dataset=dict(
     type="datasets/frames", root="x", image_size=image_size, fit="crop")))

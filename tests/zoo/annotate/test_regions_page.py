@@ -81,7 +81,7 @@ def test_a_session_refuses_what_would_lose_regions(tmp_path):
     write_video(video, [np.zeros((40, 80, 3), np.uint8)] * 3, 25)
     with pytest.raises(ValueError, match="has 80 x 40 pixels"):
         RegionSession(video, tmp_path / "rig.yaml")
-    with pytest.raises(ValueError, match="not a text file"):
+    with pytest.raises(ValueError, match="neither UTF-8 nor UTF-16"):
         RegionSession(video, video)
 
 

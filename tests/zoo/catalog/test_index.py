@@ -433,8 +433,7 @@ def measured(tmp_path):
     }
     rows["test-gone"] = {**ROW, "dataset": "test", "package": "packages/gone", "license": "mit"}
     rows["test-hub"] = {**PINNED, "dataset": "test"}
-    aliases = {"trial-a": {"to": "test-a", "until": "0.3"}}
-    file = write(tmp_path, rows, aliases=aliases)
+    file = write(tmp_path, rows)
     register_index(file)
     return file
 
@@ -516,19 +515,6 @@ def test_the_hub_is_listed_by_the_same_filters(monkeypatch):
 
 
 # ---------------------------------------------------------------------------------------- names
-
-
-def test_an_alias_warns_once_per_use_where_it_is_used(measured):
-    text = "'trial-a' is now called 'test-a'; the old name will be removed in 0.3."
-    for _ in range(2):
-        with warnings.catch_warnings(record=True) as caught:
-            warnings.simplefilter("always")
-            assert find_entry("trial-a") is find_entry("test-a")
-        assert [str(w.message) for w in caught] == [text]
-        assert issubclass(caught[0].category, DeprecationWarning)
-        assert caught[0].filename == __file__  # not ours: such warnings are hidden by default
-    assert "trial-a" not in names()
-    assert index.is_known("trial-a")
 
 
 def test_an_unknown_name_is_told_what_to_do():
@@ -683,15 +669,6 @@ def test_an_index_that_is_none_is_refused_and_nothing_added(tmp_path, text, reas
     assert str(error.value).startswith(f"the index {file} cannot be read: ")
     assert reason in str(error.value)
     assert len(names()) == len(OURS)
-
-
-@pytest.mark.parametrize("aliases", [{"a": "b"}, {"good": "good"}])
-def test_an_alias_leads_to_an_entry_and_is_none(tmp_path, aliases):
-    rows = {old: {"to": new, "until": "0.3"} for old, new in aliases.items()}
-    with pytest.raises(
-        PluginError, match=r"'\w+' is the name of an entry, or does not lead to one\.$"
-    ):
-        register_index(write(tmp_path, {"good": ROW}, aliases=rows))
 
 
 def test_a_registered_name_must_be_free_but_may_be_read_again(tmp_path):

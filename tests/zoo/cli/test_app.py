@@ -26,7 +26,6 @@ from tests.support.hub_state import ALICE
 from tests.support.packages import make_package, package_files
 from tests.support.platforms import linux_only, posix_only
 from tests.support.runs import ROOT, write_config
-from zoo.catalog import index
 from zoo.cli import app as app_module
 from zoo.cli.output import CommandResult, notice
 from zoo.models import listing
@@ -232,23 +231,6 @@ def test_info_names_missing_plugins(ask, tmp_path):
     _, out, err = ask("info", f"dir:{tmp_path / 'p'}")
     assert "missing" in out, err
     assert "encoders/acme/net, which is in 'kp-acme' according to the entry\n" in out
-
-
-def test_a_former_name_is_said(ask, tmp_path):
-    row = {"task": "forecasting", "architecture": "pipelines/x", "dataset": "d", "summary": "S."}
-    file = tmp_path / "index.json"
-    rows = {"h5-cli-new": row}
-    aliases = {"h5-cli-old": {"to": "h5-cli-new", "until": "0.3"}}
-    file.write_text(json.dumps({"format_version": 1, "entries": rows, "aliases": aliases}))
-    zoo.register_index(file)
-    try:
-        code, out, err = ask("info", "h5-cli-old")
-    finally:
-        index._registered.clear()
-    assert code == 0
-    assert out.startswith("h5-cli-new: S.\n")
-    said = "'h5-cli-old' is now called 'h5-cli-new'; the old name will be removed in 0.3."
-    assert err == f"warning: {said}\n"
 
 
 # packages

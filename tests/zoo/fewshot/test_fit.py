@@ -340,9 +340,6 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
     assert fitted.keypoint_names.tolist() == fitted.load().keypoints["names"] == list(NAMES)
     assert fitted.keypoint_errors_px.shape == (2,)
     assert fitted.num_labelled_frames == 8
-    # the fields of release 0.2.0, with their types
-    assert (fitted.names, fitted.frames, fitted.share) == (NAMES, 8, fitted.expected_error)
-    assert json.loads(json.dumps(fitted.error)) == fitted.keypoint_errors_px.tolist()
 
 
 @pytest.mark.exhaustive

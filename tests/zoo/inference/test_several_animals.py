@@ -1,6 +1,5 @@
 """Following, order in folders, sizes and given identities, with networks that read colours."""
 
-import hashlib
 from dataclasses import replace
 
 import cv2
@@ -22,7 +21,6 @@ from zoo.inference import predict as predict_module
 from zoo.inference.chain import zoom as zoom_module
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.resume_file import ResumeFile
 from zoo.results.result_files import ResultFiles
 
 
@@ -194,21 +192,6 @@ def test_a_swap_by_proofreading_anchors_the_tracks_of_another_model(
         xy = predict().tracks.xy
         np.testing.assert_allclose(xy, files.tracks.xy, atol=2)
         assert not np.allclose(xy, files.tracks.xy, atol=1e-3, equal_nan=True)
-
-
-def test_rows_that_were_stored_without_appearance_are_resumed(tmp_path):
-    file, starts = tmp_path / "rows", []
-    file.write_bytes(hashlib.sha256(b"key").digest() + np.float32([1, 1, 40, 5, 5, 1]).tobytes())
-
-    def iter_estimates(start):
-        starts.append(start)
-        one = np.ones(1, int)
-        return [Estimates(one, one, one, np.full((1, 1, 1, 3), 9), np.full((1, 2), 0.5))]
-
-    for _ in range(2):
-        found = ResumeFile(file, "key", (1, 1, 3), True, (), 2).collect(iter_estimates)
-    assert (starts, found.xy[:, 0, 0].tolist()) == ([1, 2], [5, 9, 9])
-    np.testing.assert_array_equal(found.appearance[:, 0], [np.nan, 0.5, 0.5])
 
 
 def test_frames_with_a_lost_animal_or_a_contact_are_proposed(tmp_path):

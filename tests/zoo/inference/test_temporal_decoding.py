@@ -1,6 +1,5 @@
 """Decoding over time, and the recordings that need labels."""
 
-import hashlib
 import itertools
 import os
 import shutil
@@ -208,20 +207,6 @@ def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkey
     model.seen, model.stop_at = 0, None
     list(predict_to_files("tiny", [video], tmp_path, batch_size=4, video=False))
     assert model.seen == (LENGTH if is_changed else LENGTH - 8)
-
-
-def test_an_unfinished_file_of_an_earlier_release_resumes(folder, tmp_path):
-    weights, video = hashlib.sha256(), folder / "clip.avi"
-    for name, value in sorted(zoo.load(folder / "tiny").state_dict().items()):
-        weights.update(name.encode() + value.numpy().tobytes())
-    key = f"{weights.hexdigest()} {video} {video.stat().st_size} {video.stat().st_mtime_ns}"
-    points = np.arange(5 * 3 * 3, dtype="<f4").reshape(5, 3, 3)
-    stored = hashlib.sha256(key.encode()).digest() + points.tobytes()
-    (tmp_path / "clip_landmarks.unfinished").write_bytes(stored)
-    (result,) = predict_to_files(folder / "tiny", [video], tmp_path, video=False)
-    rows = result.table.read_text().splitlines()[1:]
-    assert len(rows) == LENGTH
-    assert [float(cell) for cell in rows[4].split(",")[3:5]] == [36, 37]
 
 
 @pytest.mark.parametrize(("least", "flagged"), [(0.0, False), (0.59, False), (0.7, True)])

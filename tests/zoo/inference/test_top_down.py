@@ -31,10 +31,10 @@ def clip(tmp_path_factory):
 @pytest.mark.parametrize("zoom", [1, 3])
 def test_centres_are_in_pixels_of_a_frame_of_any_size(zoom):
     image = draw([[(35, 20), (7, 20)], [(230, 111), (230, 83)]], (251, 139), zoom)
-    found = make_model().instance_detector.detect(image, 0.3, zoom)
-    found = found[found[:, 0].argsort()]
-    np.testing.assert_allclose(found[:, :2] / zoom, [(21, 20), (230, 97)], atol=0.7)
-    np.testing.assert_allclose(found[:, 2], zoom * SIDE)
+    [found] = make_model().instance_detector.find_instances([image], 0.3, zoom)
+    centers = found.centers[found.centers[:, 0].argsort()]
+    np.testing.assert_allclose(centers / zoom, [(21, 20), (230, 97)], atol=0.7)
+    np.testing.assert_allclose(found.sides, zoom * SIDE)
 
 
 @pytest.mark.slow

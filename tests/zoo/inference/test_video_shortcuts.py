@@ -90,7 +90,7 @@ def test_only_unclear_frames_of_a_video_get_rotations_and_the_prior():
         )
 
     in_video, rotated = find(is_video=True), find(is_video=False)
-    model.sure_mass = 2.0  # the released name of the model's own threshold, which is never reached
+    model.tta_skip_confidence = 2.0  # the model's own threshold, which is never reached
     np.testing.assert_allclose(find(is_video=True), rotated, atol=1e-4)
     model.tta_rotations, model.prior = 1, None
     unrotated = find(is_video=False)

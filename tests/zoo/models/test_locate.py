@@ -43,11 +43,7 @@ def registered(folder, tmp_path):
     }
     zoo.pull(f"dir:{folder}", dest=tmp_path / "bundled" / "tiny")
     file = tmp_path / "index.json"
-    content = {
-        "format_version": 1,
-        "entries": {"acme-tiny": row},
-        "aliases": {"acme-old": {"to": "acme-tiny", "until": "0.3"}},
-    }
+    content = {"format_version": 1, "entries": {"acme-tiny": row}}
     file.write_text(json.dumps(content))
     before = dict(index._registered)
     zoo.register_index(file)
@@ -67,11 +63,6 @@ def test_names_folders_and_paths_give_the_same_weights(registered, folder):
     assert by_name.package.digest == open_package(folder).digest
     assert same(by_name, zoo.load(f"dir:{folder}"))
     assert same(by_name, zoo.load(Path(folder)))
-    with pytest.warns(DeprecationWarning, match="acme-old") as warned:
-        assert same(by_name, zoo.load("acme-old"))
-    assert len(warned) == 1
-    assert "acme-tiny" in str(warned[0].message)
-    assert "0.3" in str(warned[0].message)
     with pytest.raises(UnknownEntryError, match="has no revision 'v1'. Leave out"):  # noqa: RUF043
         zoo.load("acme-tiny@v1")
 

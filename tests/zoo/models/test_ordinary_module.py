@@ -165,10 +165,7 @@ def test_a_users_own_meanings_stay():
         def predict(self, images):
             return replace(super().predict(images), extra={"training": self.training})
 
-        def push_to_hub(self):
-            return "mine"
-
     model, images = as_model(Own()).train(), torch.ones(1, 3, 4, 4)
-    assert model(images) == model.push_to_hub() == "mine"
+    assert model(images) == "mine"
     assert model(inputs=Batch(driving=images)).extra["training"]
     assert not model.predict(images).extra["training"]

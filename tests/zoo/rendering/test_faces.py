@@ -1,6 +1,5 @@
 """``animate`` on drawn faces, which a plugin's face finder locates by their blue shirts."""
 
-import pickle
 import sys
 from functools import cache
 
@@ -235,10 +234,3 @@ def test_a_model_of_voxceleb_gets_both_faces_in_the_same_framing(run):
 
 def test_the_finder_of_a_plugin_can_be_checked(model):
     assert "start" in registry.check("detectors/test/shirt").checks
-
-
-def test_a_pickle_without_a_face_finder_gets_the_default(model):
-    del model.face_finder
-    restored = pickle.loads(pickle.dumps(model))
-    assert restored.face_finder is None
-    assert restored.predict(torch.zeros(1, 3, SIDE, SIDE)).landmarks.score.max() < 0.01

@@ -11,6 +11,7 @@ import torch
 import zoo
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
+from components.datasets.rodents import Rodents
 from components.pipelines.pose_forecast import PoseForecast
 from components.rendering.bodies.anatomy import ANKLES, KNEES
 from registry.findings import KeypointZooWarning
@@ -110,6 +111,6 @@ def test_keypointgan_finds_an_upper_body_in_a_wide_picture_and_warns_without_one
     found, reference = (zoo.predict(each, image) for each in (model, "factorized-people"))
     true = reference.xy[0, 0, [reference.names.index(name) for name in found.names]]
     assert np.linalg.norm(found.xy[0, 0] - true, axis=-1).mean() < 10
-    mouse = clips["draw_treadmill"](0, 192, 1)[0]
+    mouse = Rodents(image_size=192).image(0)
     with pytest.warns(KeypointZooWarning, match="unlike.*only the middle"):
         zoo.predict(model, mouse)

@@ -51,7 +51,7 @@ def noise(tmp_path, monkeypatch):
         centre = (dark * plane(*image.shape[2:])).sum(dim=(1, 2)) / dark.sum(dim=(1, 2))
         return Landmarks(xy=centre[:, None].expand(-1, 2, -1))
 
-    monkeypatch.setattr(MotionTransfer, "_landmarks", find_landmarks)
+    monkeypatch.setattr(MotionTransfer, "find_landmarks", find_landmarks)
     monkeypatch.setattr(MotionTransfer, "_reduce", lambda self, image: image)
     monkeypatch.chdir(tmp_path)
     picture = np.random.default_rng(0).integers(0, 256, (75, 131, 3), np.uint8)
@@ -185,27 +185,6 @@ def test_a_driver_passes_more_than_landmarks_and_remembers_earlier_batches(monke
     assert zoo("animate run source.png clip --batch-size 2 --out out.gif") == 0
     grey = [frame[0, 0, 0] for frame in iter_frames("out.gif")]
     assert grey == pytest.approx([128, 0.9 * 128, 0.8 * 128], abs=1)
-
-
-def test_a_plugin_for_0_5_0_draws_with_its_own_animator_and_edit(monkeypatch):
-    class Released(torch.nn.Module):
-        forward, predict, parameter_groups = Shift.forward, Shift.predict, Shift.parameter_groups
-
-        def __init__(self):
-            super().__init__()
-            self.threshold = torch.nn.Parameter(torch.tensor(0.5))
-
-        def animator(self, source, initial=None, adapt_scale=False):
-            return lambda frames: torch.full_like(frames, 0.2)
-
-        def edit(self, image, landmarks):
-            return torch.full_like(image, 0.8)
-
-    write_plugin_run(monkeypatch, Released)
-    assert zoo("animate run source.png clip --out out.gif") == 0
-    assert np.unique(list(iter_frames("out.gif"))).tolist() == [51]
-    assert zoo("edit run source.png --move 0:1,1 --out out.png") == 0
-    assert np.unique(read_image("out.png")).tolist() == [204]
 
 
 @pytest.mark.slow

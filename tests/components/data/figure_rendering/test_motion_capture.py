@@ -19,7 +19,6 @@ from components.datasets.figures import Figures
 from registry import load_config
 from registry.errors import ConfigError
 from registry.training.precompute import prepare_training_data
-from registry.training.resume_checks import config_difference
 from tests.support.cases import for_each
 from tests.support.motion_capture import CONVENTIONS, Z_UP, make_motion, write_bvh
 
@@ -328,13 +327,8 @@ def test_the_picture_shows_each_file_and_a_skipped_one_is_named(tmp_path, capsys
     assert not Figures().write_preview(tmp_path / "none")
 
 
-def test_the_configs_pass_on_axis_and_names_and_a_run_without_them_resumes():
+def test_the_configs_pass_on_axis_and_names():
     cfg = load_config("mocap_frames", {"up_axis": "z", "joint_names": "left_knee:Knie_L"})
     first_stage = cfg["origins"]["mocap_figures"]
     for node in (cfg["data"]["train"]["labelled"], first_stage["data"]["train"]):
         assert (node["up_axis"], node["joint_names"]) == ("z", "left_knee:Knie_L")
-    cfg = load_config("mocap_figures")
-    node = {k: v for k, v in cfg["data"]["train"].items() if k not in ("up_axis", "joint_names")}
-    stored = {**cfg, "data": {**cfg["data"], "train": node}}
-    assert config_difference(stored, cfg, whole_run=True) is None
-    assert config_difference(stored, first_stage, whole_run=True) == "data.train"

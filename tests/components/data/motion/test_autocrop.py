@@ -272,7 +272,11 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
     model = zoo.load("factorized-puppets")
     cfg = load_config("factorized_video", {"data.train.root": "set"})
     zoo.save(
-        model, "wide", name="wide", license="mit", usual=fit_ood_detector(model, cfg, images=4)
+        model,
+        "wide",
+        name="wide",
+        license="mit",
+        ood_detector=fit_ood_detector(model, cfg, images=4),
     )
     arguments = ["predict", "wide", "clip.mp4", "--no-video", "--out", "found", "--crop"]
     assert main(arguments) == 0

@@ -34,7 +34,6 @@ from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outpu
 from registry.data.loader import SeededDataset, collate
 from registry.training.job import Job
 from tests.support.command_checks import assert_refused, inside
-from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.flow import CONFIG
 
@@ -706,20 +705,12 @@ def test_prepare_refuses_what_it_cannot_do(prepare, monkeypatch):
 # configs
 
 
-@pytest.mark.parametrize(
-    ("base", "form", "added"),
-    [
-        ("fomm_vox", "flow", ["flow_agreement", "landmark_features"]),
-        ("fomm_vox", "flow_points", ["flow_points"]),
-    ],
-)
-def test_a_config_with_flow_is_its_base_plus_losses_of_lee_et_al(base, form, added):
-    folder = ROOT / "configs"
-    plain, flow = (load_config(folder / f"{name}.py") for name in (base, f"{base}_{form}"))
+def test_a_config_with_flow_is_its_base_plus_losses_of_lee_et_al():
+    plain, flow = load_config("fomm_vox"), load_config("fomm_vox_flow")
     more = [
         flow["losses"].pop(name) for name in list(flow["losses"]) if name not in plain["losses"]
     ]
-    assert [loss["type"] for loss in more] == [f"losses/{name}" for name in added]
+    assert [loss["type"] for loss in more] == ["losses/flow_agreement", "losses/landmark_features"]
     assert flow["data"].pop("train")["type"] == "datasets/flow_pairs"
     plain["data"].pop("train")
     for cfg in (plain, flow):  # a flip in time would need the flow back
@@ -728,9 +719,8 @@ def test_a_config_with_flow_is_its_base_plus_losses_of_lee_et_al(base, form, add
     assert flow == plain
 
 
-@pytest.mark.parametrize("form", ["flow_points", "flow_features"])
-def test_the_small_ones_differ_in_losses_alone(form):
-    first, other = (load_config(f"fomm_puppets_{name}") for name in ("flow", form))
+def test_the_small_ones_differ_in_losses_alone():
+    first, other = load_config("fomm_puppets_flow"), load_config("fomm_puppets_flow_points")
     assert first.pop("losses") != other.pop("losses")
     assert first == other
 
