@@ -13,13 +13,13 @@ from torch import Tensor
 from components.data.media.image_spool import ImageSpool
 from components.data.motion.point_tracking import track_or_hold
 from components.ops.stats.aggregate import clip_name, split_frame_number
-from components.ops.stats.least_squares import row_blocks
 from components.ops.stats.ridge import (
     MAX_FIT_FRAMES,
     cross_validation_groups,
     fit_by_visibility,
     fit_ridge,
     ridge,
+    row_blocks,
 )
 from registry.contract import Batch, need
 from registry.data.loader import evenly_spaced
@@ -156,7 +156,7 @@ class KeypointBaselines:
                 moving_camera_clips.add(clip)
                 continue
             for row in rows:
-                features[row] = _describe_blob(cv2.absdiff(self._image(row), background))
+                features[row] = describe_blob(cv2.absdiff(self._image(row), background))
         fit_x, test_x = np.split(features, [len(keypoints)])
         fit_valid, test_valid = np.isfinite(fit_x).all(axis=1), np.isfinite(test_x).all(axis=1)
         points = np.full(mean.shape, np.nan)
@@ -266,24 +266,14 @@ def _find_background(read: Callable[[int], Array], rows: Sequence[int]) -> Array
     return None if is_moving.mean() > 0.2 else background
 
 
-def foreground_blobs(frames: Array) -> Array | None:
-    """Return position and shape of the foreground in each frame of a clip.
-
-    None if the camera moves or there are fewer than `MIN_BACKGROUND_FRAMES` frames.
+def describe_blob(difference: Array) -> Array:
+    """Return position and shape of the foreground, from a frame's difference to the background.
 
     Regions smaller than a twentieth of the largest one are noise.
 
-    Shapes: frames (T, H, W) uint8 -> (T, 9): centre (x, y), second moments (xx, xy, yy) and
-        extents (left, top, right, bottom) in normalized coordinates; NaN where nothing moves.
+    Shapes: (H, W) uint8 -> (9,): centre (x, y), second moments (xx, xy, yy) and extents (left, top,
+        right, bottom) in normalized coordinates; NaN where nothing moves.
     """
-    differences = background_difference(frames)
-    if differences is None:
-        return None
-    return np.stack([_describe_blob(difference) for difference in differences])
-
-
-def _describe_blob(difference: Array) -> Array:
-    """Return a row of `foreground_blobs` from a frame's difference (H, W) to the background."""
     count, regions, stats, _ = cv2.connectedComponentsWithStats(
         (difference > FOREGROUND_THRESHOLD).astype(np.uint8)
     )

@@ -14,13 +14,13 @@ from torch.nn import functional as F
 
 from components.data.landmark_cache import load_states, predict_items, save_states
 from components.ops.flips import flip_order
-from components.ops.stats.consensus import find_consensus
 from components.ops.tps import Spline
 from components.ops.warp import warp
 from registry.contract import Batch, need
 from registry.data.loader import RunCache, evenly_spaced, sample_fixed, select_extra
 
 NUM_TEACHER_VIEWS = 4
+AGREEING_SHARE = 2 / 3  # of the views
 
 
 class PseudoLabelled:
@@ -115,3 +115,14 @@ def label_views(
 def shrink(images: Tensor, size: int) -> Tensor:
     """Resize images (B, 3, H, W) to (B, 3, size, size) by averaging."""
     return images if images.shape[-2:] == (size, size) else F.adaptive_avg_pool2d(images, size)
+
+
+def find_consensus(views: NDArray[Any], max_distance: float) -> tuple[NDArray[Any], NDArray[Any]]:
+    """Return the median of some predictions, and whether two thirds of them lie near it.
+
+    Shapes:
+        views (V, K, C), whose first two channels are x and y -> (K, C), and (K,) bool
+    """
+    median = np.median(views, axis=0)
+    distances = np.linalg.norm(views[..., :2] - median[:, :2], axis=-1)
+    return median, np.quantile(distances, AGREEING_SHARE, axis=0) < max_distance

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from components.data.motion.medians import median_image
+from components.data.motion.background import median_image
 from components.data.store.training_masks import NO_MASK, has_training_masks
 from components.data.wrapped_frames import read_extra, read_rgb
 from components.datasets.frames import Frames

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -16,7 +15,7 @@ from components.data.formats.labels import Labels, keypoint_indices
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
 from components.data.poses.naming import KeypointOrder, name_keypoints
-from components.data.poses.placement import MAX_COORDINATE, Placement, RandomBox
+from components.data.poses.placement import Placement, RandomBox
 from components.data.poses.reframing import measure_geometry
 from components.data.poses.selection import normalize_scores, select_poses
 from components.data.poses.sides import (
@@ -35,8 +34,6 @@ from registry.findings import Finding, warn, with_origin
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array
-
-__all__ = ["MAX_COORDINATE", "Poses"]
 
 
 @DATASETS.register_module("datasets/poses")
@@ -226,13 +223,8 @@ class Poses(MapStyleDataset):
         remarks: list[str],
     ) -> tuple[Labels, Array, dict[str, str]]:
         """Return the poses of all files, the units (N,) of each, and the names of kept numbers."""
-        tables: Iterable[tuple[str, Labels]]
-        if getattr(self._read, "__func__", None) is Poses._read:
-            files = find_pose_files(sources, remarks)
-            tables = read_pose_files(files, lambda file: self._read(file, split), remarks)
-        else:  # another reader has its own idea of what a folder holds
-            files = list(map(Path, sources))
-            tables = [(source, self._read(source, split)) for source in sources]
+        files = find_pose_files(sources, remarks)
+        tables = read_pose_files(files, lambda file: self._read(file, split), remarks)
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
         parts, pose_units = {}, []

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+import torch
 from torch import Tensor, nn
-
-from components.ops.image.opacity import with_opacity
 
 RGB = 3
 
@@ -25,3 +24,14 @@ class ImageDecoder(nn.Module):
     def _with_opacity(self, image: Tensor, logits: Tensor) -> Tensor:
         """Return an image (B, C, H, W) with the opacity of its logits, if built for one."""
         return with_opacity(image, logits) if self.out_channels > RGB else image
+
+
+def with_opacity(image: Tensor, logits: Tensor) -> Tensor:
+    """Return an image whose channels after the third, if any, are the sigmoid of their logits.
+
+    Shapes:
+        image and logits (B, C, H, W) -> (B, C, H, W)
+    """
+    if image.shape[1] <= 3:
+        return image
+    return torch.cat((image[:, :3], logits[:, 3:].sigmoid()), dim=1)

@@ -8,9 +8,9 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.motion.background import median_image
 from components.data.motion.crop_notes import without_features_hint
 from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
-from components.data.motion.medians import median_image
 from components.data.subjects.find import MOTION_FINDER, finder_name
 from components.data.subjects.footage import Footage
 from components.data.subjects.network_use import announce_network

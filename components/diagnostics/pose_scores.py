@@ -1,4 +1,7 @@
-"""Score discovered landmarks on a few pairs of training frames, by their masks and their flow."""
+"""Score discovered landmarks on a few pairs of training frames, by their masks and their flow.
+
+Legend: K landmarks. Coordinates are in [-1, 1].
+"""
 
 from __future__ import annotations
 
@@ -9,13 +12,14 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.motion.point_tracker import link_frames
+from components.data.motion.articulation import find_limbs
+from components.data.motion.point_tracker import Transition, link_frames
 from components.data.store.training_masks import has_training_masks
 from components.data.wrapped_frames import read_rgb
 from components.diagnostics.exchanges import Exchange, choose_span, find_exchanges
 from components.diagnostics.landmarks import Foreground, measure_landmarks
-from components.diagnostics.limbs import cover_limbs, find_sliding
 from components.ops.pixel_coordinates import to_pixel
+from components.ops.warp import warp
 from registry.data.loader import collate, evenly_spaced, to_batch
 from registry.framing import unwrap_dataset
 from registry.type_aliases import Array
@@ -26,6 +30,9 @@ PAIR_GAP = 8  # frames; long enough for a landmark to slide, and short enough fo
 COVER_RADIUS = 0.25  # of the root of the subject's area
 MIN_LIMB_SHARE = 0.03  # of the subject's area; a face or a ball has no limbs
 MIN_FOLLOWED = 24  # landmarks that the flow has carried, in all pairs together
+LIMB_RADIUS = 0.2  # of the root of the subject's area, within which a landmark covers a limb
+MAX_ROUND_TRIP = 0.05  # flow that does not lead back so close says nothing about a landmark
+MAX_SLIDE = 0.2  # of the landmarks' RMS distance from their centre
 
 
 class PoseScores(NamedTuple):
@@ -139,3 +146,28 @@ def _predict(pipeline: Any, image: Array) -> Tensor:
     batch = to_batch(collate([{"target": image}]), next(pipeline.parameters()).device)
     xy: Tensor = pipeline.predict(batch.driving).landmarks.xy[0]
     return xy.float().cpu()
+
+
+def cover_limbs(xy: Array, mask: Array) -> Array:
+    """Return for each pixel of the limbs of a mask (H, W) whether a landmark (K, 2) is near it."""
+    pixels = np.argwhere(find_limbs(mask))[:, ::-1]
+    points = to_pixel(xy, np.array(mask.shape[::-1]))
+    distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
+    is_covered: Array = (distances <= LIMB_RADIUS * mask.sum() ** 0.5).any(axis=1)
+    return is_covered
+
+
+def find_sliding(before: Tensor, after: Tensor, transition: Transition) -> Array:
+    """Return whether landmarks (K, 2) have left the places to which the flow carries them.
+
+    Those for which the flow is unreliable are left out.
+    """
+    carried = _carry(before, transition.forward)
+    is_reliable = (_carry(carried, transition.backward) - before).norm(dim=-1) < MAX_ROUND_TRIP
+    radius = (before - before.mean(dim=0)).square().sum(dim=-1).mean().sqrt()
+    has_slid: Array = ((carried - after).norm(dim=-1) > MAX_SLIDE * radius)[is_reliable].numpy()
+    return has_slid
+
+
+def _carry(xy: Tensor, grid: Tensor) -> Tensor:
+    return warp(grid.movedim(-1, 0)[None], xy[None, None], "border")[0, :, 0].T

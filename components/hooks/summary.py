@@ -32,8 +32,7 @@ from registry.runtime import shell
 from registry.runtime.allocator import peak_memory
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
-from registry.training.optim.lr_schedule import lr_factor
-from registry.training.optim.optimizer import get_optimizer_config
+from registry.training.optim.optimizer import get_optimizer_config, lr_factor
 from registry.wording import format_count
 
 SPLITS = ("train", "prior", "fit", "val", "test")

@@ -1,4 +1,8 @@
-"""Run a small convolutional network faster on a CPU: in ONNX Runtime, or else from its record."""
+"""Run a small convolutional network faster on a CPU: in ONNX Runtime, or else from its record.
+
+The ONNX graph is written from the record, in milliseconds. ``torch.onnx.export`` takes ten seconds,
+which is more than the runtime saves on several minutes of video.
+"""
 
 from __future__ import annotations
 
@@ -7,15 +11,19 @@ from collections.abc import Sequence
 from importlib.util import find_spec
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor, nn
 
-from components.layers.onnx_graph import INPUT, to_onnx
-from components.layers.recorded_network import Forward, RecordedNetwork, record_network
+from components.layers.recorded_network import Forward, Operation, RecordedNetwork, record_network
+from registry.image_size import as_pair
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
+OPSET, IR_VERSION = 17, 8  # fixed, since onnx's defaults can be newer than the runtime
+INPUT = "images"
+NEAREST = {"coordinate_transformation_mode": "asymmetric", "nearest_mode": "floor"}
 
 
 def can_accelerate(module: nn.Module) -> bool:
@@ -92,3 +100,49 @@ class OnnxNetwork:
         # waiting threads would take the cores from torch and from the video's decoder
         options.add_session_config_entry("session.intra_op.allow_spinning", "0")
         return onnxruntime.InferenceSession(self.graph, options, ["CPUExecutionProvider"])
+
+
+def to_onnx(network: RecordedNetwork) -> bytes:
+    """Return an ONNX model that takes `INPUT` of any batch size, height and width."""
+    from onnx import TensorProto, helper, numpy_helper  # an optional dependency
+
+    constants: list[Any] = []
+    nodes: list[Any] = []
+    results = [INPUT]
+
+    def constant(values: Any) -> str:
+        name = f"constant_{len(constants)}"
+        constants.append(numpy_helper.from_array(np.asarray(values, np.float32), name))
+        return name
+
+    def maps(name: str) -> Any:
+        sizes = [f"{name}_{axis}" for axis in "BCHW"]
+        return helper.make_tensor_value_info(name, TensorProto.FLOAT, sizes)
+
+    for operation in network.operations:
+        inputs = [
+            results[each] if isinstance(each, int) else constant(each.numpy())
+            for each in operation.inputs
+        ]
+        if factor := operation.options.get("scale_factor"):
+            inputs += ["", constant([1, 1, factor, factor])]
+        results.append(f"node_{len(nodes)}")
+        attributes = _get_attributes(operation)
+        nodes.append(helper.make_node(operation.name, inputs, results[-1:], **attributes))
+    outputs = [maps(results[each]) for each in network.outputs]
+    graph = helper.make_graph(nodes, "network", [maps(INPUT)], outputs, constants)
+    opset = helper.make_opsetid("", OPSET)
+    model = helper.make_model(graph, ir_version=IR_VERSION, opset_imports=[opset])
+    return bytes(model.SerializeToString())
+
+
+def _get_attributes(operation: Operation) -> dict[str, Any]:
+    options = operation.options
+    if operation.name != "Conv":
+        return NEAREST if operation.name == "Resize" else {}
+    return {
+        "strides": as_pair(options["stride"]),
+        "pads": 2 * as_pair(options["padding"]),
+        "dilations": as_pair(options["dilation"]),
+        "group": options["groups"],
+    }

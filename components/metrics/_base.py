@@ -115,7 +115,11 @@ class ImageScore:
     higher_is_better = False
     metric: str
     unit: str
-    _tallies: tuple[str, ...] = ("scores", "names", "best_scores")  # see registry.evaluation.shares
+    _tallies: tuple[str, ...] = (
+        "scores",
+        "names",
+        "best_scores",
+    )  # see registry.evaluation.batch_loop
 
     def __init__(self) -> None:
         self.scores: list[Array] = []

@@ -23,13 +23,14 @@ from components.metrics._base import (
     to_numpy,
 )
 from components.ops.flips import flip_order
-from components.ops.stats.least_squares import least_squares, row_blocks
 from components.ops.stats.ridge import (
     MAX_FIT_FRAMES,
     cross_validation_groups,
     fit_by_visibility,
     fix_swapped_labels,
+    least_squares,
     ridge_on_points,
+    row_blocks,
 )
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import evenly_spaced

@@ -14,7 +14,6 @@ from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
-from components.ops.image.dynamic_filters import apply_kernels
 from components.ops.latent_noise import kl_divergence
 from registry.roles import PREDICTORS
 
@@ -199,3 +198,16 @@ def _concat_latent(x: Tensor, latent: Tensor) -> Tensor:
 def _conv_block(inputs: int, outputs: int, kernel: int) -> nn.Sequential:
     conv = Conv2d(inputs, outputs, kernel, padding=kernel // 2)
     return nn.Sequential(conv, InstanceNorm(outputs), nn.ReLU())
+
+
+def apply_kernels(images: Tensor, kernels: Tensor) -> Tensor:
+    """Filter every image with its own kernels, as in CDNA, with replicate padding.
+
+    Shapes:
+        images (B, C, H, W), kernels (B, N, k, k) with k odd -> (B, N, C, H, W)
+    Source: savp sec 3
+    """
+    batch, num_kernels, kernel_size, _ = kernels.shape
+    padded = F.pad(images, (kernel_size // 2,) * 4, mode="replicate").transpose(0, 1)  # (C, B, ...)
+    filtered = F.conv2d(padded, kernels.reshape(-1, 1, kernel_size, kernel_size), groups=batch)
+    return filtered.unflatten(1, (batch, num_kernels)).movedim(0, 2)

@@ -12,9 +12,10 @@ from torch.nn import functional as F
 
 from components.ops.backend.transfer import constant
 from components.ops.grid import at_least_float32, axis
-from components.ops.stats.procrustes import Array, align_all, mean_squared_distance, to_complex
+from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.data.loader import evenly_spaced
 from registry.roles import PRIORS
+from registry.type_aliases import Array
 
 MAX_POSES = 100  # that are compared with each other
 SEARCH_SIZE = 32  # side of the maps on which exemplars are placed

@@ -7,6 +7,7 @@ from itertools import pairwise
 
 import torch
 from torch import Tensor
+from torch.nn import functional as F
 
 from components.data.motion.camera import (
     MAX_STATIC_STEP,
@@ -17,11 +18,14 @@ from components.data.motion.camera import (
 from components.data.motion.foreground import downscale
 from components.data.motion.moving_background import MovingBackground, View, widen_mask
 from components.ops.backend.tracing import is_traced
+from components.ops.image.foreground_mask import dilate
 from components.ops.image.rescale import resize
-from components.ops.image.revealed import reveal_background
 from registry.type_aliases import Array
 
 MIN_SUBJECT = 0.1  # of a mask; what is fainter is background
+MARGIN = 2  # pixels of the masks, for blur and shadow
+OLDEST = 0.01  # weight of the first frame, where the last has 1: the camera may drift
+FALLBACK = 1e-3  # weight of the inpainted background
 
 
 def context_background(frames: Tensor, masks: Tensor, inpainted: Tensor) -> Tensor:
@@ -60,3 +64,26 @@ def _to_images(clip: Tensor) -> Array:
 def _camera_moves(images: Array) -> bool:
     """Return whether it moves from frame to frame; `reveal_background` allows for a slow drift."""
     return typical_shift(pairwise(map(downscale, images)), percentile=50) > MAX_STATIC_STEP
+
+
+def reveal_background(frames: Tensor, masks: Tensor, inpainted: Tensor) -> Tensor:
+    """Replace the subject of the last frame by what the latest frames show in its place.
+
+    Args:
+        frames: (B, T, 3, H, W).
+        masks: (B, T, 1, h, w) of the subject in each frame, in [0, 1].
+        inpainted: (B, 3, H, W), the last frame without its subject, for what no frame shows.
+
+    Shapes:
+        -> (B, 3, H, W)
+    """
+    holes, size = dilate((4 * masks - 0.3).clamp(0, 1), MARGIN), frames.shape[-2:]
+    # a hand that enters alone may be missed, but then the next frame has its arm there
+    holes = torch.maximum(holes, torch.cat((holes[:, 1:], holes[:, -1:]), dim=1))
+    sums, weights = FALLBACK * inpainted, torch.full_like(inpainted[:, :1], FALLBACK)
+    for age in range(frames.shape[1]):  # one at a time, since they may be large
+        weight = 1 - F.interpolate(holes[:, -1 - age], size, mode="bilinear")
+        weight = weight * OLDEST ** (age / max(frames.shape[1] - 1, 1))
+        sums, weights = sums + weight * frames[:, -1 - age], weights + weight
+    hole = F.interpolate(holes[:, -1], size, mode="bilinear")
+    return torch.lerp(inpainted, (sums / weights).to(inpainted), hole.to(inpainted))

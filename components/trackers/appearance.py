@@ -1,4 +1,7 @@
-"""The default tracker, which corrects the tracks of the motion by what the animals look like."""
+"""The default tracker, which corrects the tracks of the motion by what the animals look like.
+
+Distances are in body lengths, and evidence is in nats.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,24 @@ from collections.abc import Collection, Iterator
 from itertools import combinations
 
 import numpy as np
+from scipy.spatial import KDTree
 
 from components.data.media.video import DEFAULT_FPS
 from components.trackers._encounters import Encounters, Evidence, find_encounters
 from components.trackers._id_switches import GAP, SIMILAR
-from components.trackers._looks import Looks, Pair, collect_samples, learn_looks
-from components.trackers._surroundings import differ_in_shared_places, judge_swaps
+from components.trackers._looks import (
+    MIN_SAMPLES,
+    Looks,
+    Pair,
+    Samples,
+    collect_samples,
+    describe,
+    learn_looks,
+)
 from components.trackers.pose_motion import Linked, PoseMotion
 from registry.instances import Identities, Instances, PossibleIdSwitch
 from registry.roles import TRACKERS
+from registry.type_aliases import Array
 
 SAMPLE_S, MIN_SAMPLE_FRAMES = 0.5, 3  # over which an animal's looks are averaged
 JUMP_SHARE = 0.2  # of that time, over which they are averaged on each side of a swap
@@ -22,6 +34,9 @@ ANCHOR_EVIDENCE = 1e4  # in nats, as are the next two
 MAX_MARGIN = 4.0  # of a doubtful moment: the other choice has a probability of about 2 % or more
 MAX_TRUST = 10.0  # in the looks, however long they are seen; overruling clear motion is doubtful
 OVERRULED = "swapped against the motion"
+MAX_DISTANCE, MAX_DELAY = 0.4, 20  # between two samples of one place; the delay is in samples
+MAX_JUMP_DISTANCE = 1.0  # between the last sight before a swap and the first one after it
+CLEAR_COST = 4.0  # of a swap against clear motion; a cheaper one has the benefit of the doubt
 
 
 @TRACKERS.register_module("trackers/appearance")
@@ -135,3 +150,67 @@ def _iter_doubts(
                 reason = GAP if encounters.is_gap[rows[i]] else SIMILAR
                 is_overruled = by_motion[i] < -MAX_MARGIN
                 yield float(margins[i]), frame, pair, OVERRULED if is_overruled else reason
+
+
+def differ_in_shared_places(looks: Looks, a: int, b: int) -> bool:
+    """Return whether most of a pair's difference remains where one was seen soon after another."""
+    samples, (first, second) = looks.samples, looks.rows_of(a, b)
+    places = samples.places / MAX_DISTANCE
+    points = np.column_stack((places.real, places.imag, samples.times / MAX_DELAY))
+    distances, nearest = KDTree(points[second]).query(points[first])
+    is_mutual = KDTree(points[first]).query(points[second[nearest]])[1] == np.arange(len(first))
+    is_match, ratios = is_mutual & (distances < 1), looks.ratios(a, b)
+    first, second = first[is_match], second[nearest[is_match]]
+    weights = np.minimum(samples.weights[first], samples.weights[second])
+    if weights.sum() < MIN_SAMPLES:
+        return False
+    # Over the whole recording, the ratios of the two are twice the mean margin apart.
+    return bool(np.average(ratios[first] - ratios[second], weights=weights) > looks.margin(a, b)[0])
+
+
+def judge_swaps(
+    looks: Looks, encounters: Encounters, owners: Array, pairs: Collection[Pair], window: int
+) -> tuple[set[Pair], set[Pair]]:
+    """Return the pairs whose swaps are confirmed on the spot, and those whose swaps are refuted.
+
+    If the motion has confused two animals, the looks along each track jump at that moment. If it
+    is right, they change only as fast as the light does along the way.
+
+    Args:
+        looks: of the individuals.
+        encounters: of the recording.
+        owners: (S,), the individual of each segment.
+        pairs: those to judge. One without a swap is neither confirmed nor refuted.
+        window: the number of detections that are averaged on each side of a swap.
+    """
+    samples, margins = looks.samples, {pair: looks.margin(*pair) for pair in pairs}
+    totals, near = dict.fromkeys(pairs, 0.0), set[Pair]()
+    for cost, before, after in _iter_swaps(encounters, owners, samples, window):
+        a, b = owners[encounters.segments[[before[-1], after[0]]]].tolist()
+        if (pair := (min(a, b), max(a, b))) not in pairs:
+            continue
+        earlier, start = describe(samples.poses, samples.colours, before)
+        later, end = describe(samples.poses, samples.colours, after)
+        direction, (mean, variance) = looks.directions[a] - looks.directions[b], margins[pair]
+        jump = (earlier.mean(axis=0) - later.mean(axis=0)) @ direction
+        # This is the log likelihood ratio of a jump by twice the mean margin, against none.
+        totals[pair] += mean * (jump - mean) / variance + max(CLEAR_COST - cost, 0) / 2
+        if jump > mean and abs(start[-1] - end[0]) < MAX_JUMP_DISTANCE:
+            near.add(pair)
+    refuted = {pair for pair, total in totals.items() if total < 0}
+    return near - refuted, refuted
+
+
+def _iter_swaps(
+    encounters: Encounters, owners: Array, samples: Samples, window: int
+) -> Iterator[tuple[float, Array, Array]]:
+    """Yield for both tracks of each swap its cost, and their clear detections before and after."""
+    is_swap = owners[encounters.before] != owners[encounters.after]
+    tracks = encounters.tracks[encounters.before]
+    for track in np.unique(tracks[is_swap]):
+        rows = np.flatnonzero(samples.is_clear & (encounters.tracks[encounters.segments] == track))
+        swaps = (is_swap & (tracks == track)).any(axis=1)
+        cuts = np.searchsorted(samples.poses.frames[rows], encounters.frames[swaps])
+        for cost, cut in zip(encounters.costs[swaps].tolist(), cuts.tolist()):
+            if 0 < cut < len(rows):
+                yield cost, rows[max(cut - window, 0) : cut], rows[cut : cut + window]

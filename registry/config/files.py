@@ -11,9 +11,7 @@ from typing import Any
 from registry import plugins
 from registry.config.edits import Edit
 from registry.config.inheritance import BASE_KEY, MERGED_KEYS, ConfigFile
-from registry.config.locations import SHIPPED_CONFIG_DIR as SHIPPED_CONFIG_DIR
-from registry.config.locations import config_name as config_name
-from registry.config.locations import locate_config as locate_config
+from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.option_values import AmbiguousList
 from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupported_key_error
 from registry.config.sections import SECTION_NAMES

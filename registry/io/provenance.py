@@ -10,17 +10,20 @@ options. A folder without that file is recognised by what it holds, and its inpu
 
 from __future__ import annotations
 
+import filecmp
 import hashlib
 import json
 import math
 import os
+import shutil
 from collections.abc import Mapping, Sequence
+from itertools import chain, count
 from pathlib import Path
 from typing import Any
 
 from registry.errors import ConfigError
-from registry.io.atomic import write_json
-from registry.io.users_files import keep_users_files
+from registry.findings import Finding, show
+from registry.io.atomic import atomic_write, write_json
 
 RELEASE = "0.11.0"  # the version in pyproject.toml
 RECORD_FILE = "made_from.json"
@@ -35,6 +38,13 @@ COMMAND_MARKS = {
     ("last.pth",): "train",
 }
 BLOCK_BYTES, MAX_BLOCKS, MAX_FILES = 2**18, 1024, 2000
+# What a run or `fit` replaces or removes, without asking who wrote it.
+REPLACED_FILES = (
+    *("config.json", "metrics.json", "usual.json", "dashboards.json", "scalars.jsonl", "best.pth"),
+    *("curve.png", "keypoints.png", "held_out.gif", "training_frames.gif", "training.png"),
+    *("plan.json", "next_frame.txt", "learning_curve.png", "suspect_labels.csv"),
+)
+KEPT = "{file} has the name of a file that this command may replace. Yours is kept as {copy}."
 
 
 def digest_files(files: Sequence[str | Path]) -> str:
@@ -150,3 +160,22 @@ def _write(folder: Path, record: Mapping[str, Any]) -> None:
     if "command" in record and not has_begun:
         keep_users_files(folder)
     write_json(file, record)
+
+
+def keep_users_files(folder: Path) -> None:
+    """Copy those files aside that have the name of one of ours, and say so."""
+    for name in REPLACED_FILES:
+        file = folder / name
+        if not file.is_file():
+            continue
+        copy = _name_copy(file)
+        with atomic_write(copy) as temporary:
+            shutil.copyfile(file, temporary)
+        show(Finding("file_kept", KEPT, "note", file=file, copy=copy.name))
+
+
+def _name_copy(file: Path) -> Path:
+    """Return a path beside a file that is free, or has its content already."""
+    endings = chain(["kept"], (f"kept_{number}" for number in count(2)))
+    paths = (file.with_stem(f"{file.stem}_{ending}") for ending in endings)
+    return next(p for p in paths if not p.exists() or filecmp.cmp(file, p, shallow=False))

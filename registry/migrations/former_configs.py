@@ -15,7 +15,8 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from registry.composition.misfit import get_node
-from registry.config.files import SHIPPED_CONFIG_DIR, read_config
+from registry.config.files import read_config
+from registry.config.locations import SHIPPED_CONFIG_DIR
 
 ARCHIVE = Path(__file__).with_name("former_configs.json.gz")
 # The configs whose model was corrected in 0.8.0 -> the keys by which a corrected model is known.

@@ -25,6 +25,7 @@ from registry.protocols.instances import (
     FaceFinder,
     InstanceDetector,
     OnlineTracker,
+    SubjectFinder,
     TopDownModel,
     Tracker,
 )
@@ -56,7 +57,6 @@ from registry.protocols.networks import (
     ShapePrior,
 )
 from registry.protocols.rendering import Driver, Forecasts, Renders
-from registry.protocols.subjects import SubjectFinder
 from registry.protocols.training import BatchPredictor, Hook, Loss, Pipeline
 
 __all__ = [

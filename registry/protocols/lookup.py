@@ -4,60 +4,30 @@ from __future__ import annotations
 
 from typing import Any, TypeVar
 
-from registry.protocols.data import (
-    ClipDataset,
-    Dataset,
-    ImageDataset,
-    Reader,
-    Transform,
-    Warp,
-)
-from registry.protocols.instances import FaceFinder, InstanceDetector, OnlineTracker, Tracker
-from registry.protocols.metrics import Metric
-from registry.protocols.networks import (
-    AppearanceEncoder,
-    BackgroundMotion,
-    Bottleneck,
-    Compositor,
-    Critic,
-    Decoder,
-    Encoder,
-    FlowEstimator,
-    FramePredictor,
-    HeatmapPrior,
-    MotionDecoder,
-    MotionNetwork,
-    Network,
-    Predictor,
-    Prior,
-    Rasterizer,
-    ShapePrior,
-)
-from registry.protocols.subjects import SubjectFinder
-from registry.protocols.training import Hook, Loss, Pipeline
+from registry.protocols import data, instances, metrics, networks, training
 
 Part = TypeVar("Part")
 
 PROTOCOLS: dict[str, tuple[type, ...]] = {
-    "encoders": (Encoder, AppearanceEncoder),
-    "bottlenecks": (Bottleneck,),
-    "rasterizers": (Rasterizer,),
-    "decoders": (Decoder, MotionDecoder),
-    "compositors": (Compositor,),
-    "motions": (MotionNetwork, BackgroundMotion, FlowEstimator),
-    "losses": (Loss,),
-    "priors": (Prior, HeatmapPrior, ShapePrior),
-    "critics": (Critic,),
-    "predictors": (Predictor, FramePredictor),
-    "detectors": (InstanceDetector, FaceFinder, SubjectFinder),
-    "trackers": (Tracker, OnlineTracker),
-    "pipelines": (Pipeline,),
-    "datasets": (Dataset, ImageDataset, ClipDataset),
-    "readers": (Reader,),
-    "transforms": (Transform,),
-    "warps": (Warp,),
-    "metrics": (Metric,),
-    "hooks": (Hook,),
+    "encoders": (networks.Encoder, networks.AppearanceEncoder),
+    "bottlenecks": (networks.Bottleneck,),
+    "rasterizers": (networks.Rasterizer,),
+    "decoders": (networks.Decoder, networks.MotionDecoder),
+    "compositors": (networks.Compositor,),
+    "motions": (networks.MotionNetwork, networks.BackgroundMotion, networks.FlowEstimator),
+    "losses": (training.Loss,),
+    "priors": (networks.Prior, networks.HeatmapPrior, networks.ShapePrior),
+    "critics": (networks.Critic,),
+    "predictors": (networks.Predictor, networks.FramePredictor),
+    "detectors": (instances.InstanceDetector, instances.FaceFinder, instances.SubjectFinder),
+    "trackers": (instances.Tracker, instances.OnlineTracker),
+    "pipelines": (training.Pipeline,),
+    "datasets": (data.Dataset, data.ImageDataset, data.ClipDataset),
+    "readers": (data.Reader,),
+    "transforms": (data.Transform,),
+    "warps": (data.Warp,),
+    "metrics": (metrics.Metric,),
+    "hooks": (training.Hook,),
 }
 
 
@@ -66,7 +36,7 @@ def role_defaults(role: str) -> dict[str, Any]:
     defaults: dict[str, Any] = {}
     for protocol in reversed(PROTOCOLS[role]):  # the first one has priority
         for base in reversed(protocol.__mro__):
-            if base is Network:
+            if base is networks.Network:
                 defaults |= {"example": None, "fetches_weights": False, "differentiable": True}
             elif base.__module__.startswith(f"{__package__}."):
                 members = {k: v for k, v in vars(base).items() if not k.startswith("_")}

@@ -6,10 +6,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
-from torch import nn
+import torch
+from torch import Tensor, nn
 from torch.nn.parallel import DataParallel, DistributedDataParallel
 
 T = TypeVar("T")
+Module = TypeVar("Module", bound=nn.Module)
 
 
 def unwrap_model(model: T) -> T:
@@ -40,3 +42,13 @@ def eval_mode(model: nn.Module) -> Iterator[None]:
         model.train(was_training)  # an override may do more than set the flags
         for module, training in modes:
             module.training = training
+
+
+def to_channels_last(module: Module) -> Module:
+    """Convert the 4D tensors of a module in place; ``Module.to`` would fail at a ``Conv3d``."""
+
+    def convert(tensor: Tensor) -> Tensor:
+        return tensor.to(memory_format=torch.channels_last) if tensor.ndim == 4 else tensor
+
+    module._apply(convert)  # type: ignore[no-untyped-call]
+    return module

@@ -24,9 +24,14 @@ from registry.build import build, find_role, protocol_mismatch, registered_name,
 from registry.docstrings import get_docstring
 from registry.protocols import PROTOCOLS
 from registry.testing.assertions import check_step, passed_steps, require
-from registry.testing.data_checks import check_dataset, check_reader, check_transform, check_warp
+from registry.testing.data_checks import (
+    check_dataset,
+    check_metric,
+    check_reader,
+    check_transform,
+    check_warp,
+)
 from registry.testing.instance_checks import check_detector, check_tracker
-from registry.testing.metric_checks import check_metric
 from registry.testing.network_checks import NETWORK_OUTPUTS, check_network
 
 log = logging.getLogger(__name__)

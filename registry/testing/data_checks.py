@@ -1,7 +1,9 @@
-"""Checks of datasets, readers, transforms and warps."""
+"""Checks of datasets, readers, transforms, warps and metrics."""
 
 from __future__ import annotations
 
+import json
+import math
 from dataclasses import replace
 from multiprocessing.reduction import ForkingPickler
 from typing import Any
@@ -175,3 +177,24 @@ def _check_seeded(results: list[Any], copies: int, name: str) -> None:
     pairs = zip(float_tensors(map_floats(results[0], without_first)), float_tensors(results[2]))
     close = all(torch.allclose(a, b, atol=1e-5) for a, b in pairs)
     require(close, f"{name}: an item depends on more than its own seed")
+
+
+def check_metric(metric: Any, name: str) -> None:
+    """Check that a metric leaves its inputs unchanged and returns a row of ``metrics.json``."""
+    example = Example({"num_landmarks": 68}, metric)  # covers any keypoint index in use
+    for step in ("fit",) * metric.fits + ("update", "update"):
+        outputs, batch = example.outputs(), example.batch()
+        original = map_floats((outputs, batch), Tensor.clone)
+        getattr(metric, step)(outputs, batch)
+        require(
+            tensors_equal(original, (outputs, batch)), f"{name}: {step} changes its inputs in place"
+        )
+    row = metric.compute()
+    missing = {"metric", "unit", "value", "interval", "n"} - set(row)
+    require(not missing, f"{name}: compute must also return {', '.join(sorted(missing))}")
+    json.dumps(row)
+    low, high = row["interval"]
+    require(
+        math.isfinite(row["value"]) and low <= high and 0 < row["n"] <= 2 * BATCH_SIZE,
+        f"{name}: compute must return a finite value, an interval and a count, not {row}",
+    )

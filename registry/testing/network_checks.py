@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import fields, replace
 from typing import Any, NamedTuple
 
@@ -176,7 +176,7 @@ def check_network(node: Mapping[str, Any], role: str) -> None:
         types = {tensor.dtype for tensor in float_tensors(output)} - {torch.float64}
         require(not types, f"{name}: float64 in, {types} out")
     if role == "losses":
-        _check_reads(name, network.float(), network.reads, *inputs)
+        _check_reads(name, network.float(), *inputs)
     if role == "pipelines":
         check_pipeline(node, network.float(), inputs[0])
 
@@ -197,10 +197,9 @@ def _check_ports(network: Any, output: Any, node: Mapping[str, Any], example: Ex
             require(network.blank == port.blank, f"{stated} another blank than the attribute")
 
 
-def _check_reads(
-    name: str, loss: Any, reads: Sequence[str], outputs: Outputs, batch: Batch
-) -> None:
+def _check_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
     """Check that a loss needs exactly the fields that ``reads`` names."""
+    reads = loss.reads
     paths = [field.partition(".") for field in reads]
     output_fields: dict[str, Any] = {"batch": {}}
     for field, (owner, _, subfield) in zip(reads, paths):

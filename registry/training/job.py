@@ -18,11 +18,10 @@ from registry.composition.frozen_parts import describe_random_parts
 from registry.composition.inferences import get_inferences
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
-from registry.data.feature_cache import FeatureCache, use_feature_cache
+from registry.data.feature_cache import FeatureCache, count_training_views, use_feature_cache
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import list_finders, match_prior_to_frames, record_framing
 from registry.data.sample_images import sample_images
-from registry.data.view_count import count_training_views
 from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import build_split_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
@@ -35,12 +34,12 @@ from registry.io.run_record import RECORD_KEY, RunRecord, read_framing, read_run
 from registry.io.start_weights import Weights, with_start
 from registry.runtime.device import select_device
 from registry.runtime.distributed import copy_buffers_of_first_process, log_rank_zero, show_status
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.runtime.precision import EXACT, PRECISION_KEY, choose_precision, describe_precisions
 from registry.training import job_state
 from registry.training.engine.dashboards import Dashboards
 from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
-from registry.training.optim.lr_schedule import lr_factor
+from registry.training.optim.optimizer import lr_factor
 from registry.training.resume_checks import check_resumable
 from registry.training.step import TrainModule
 from registry.training.trial.dry_run import dry_run

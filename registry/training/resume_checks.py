@@ -15,8 +15,7 @@ from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.migrations.training_state import migrate_optimizer
-from registry.training.optim.lr_schedule import lr_factor
-from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
+from registry.training.optim.optimizer import build_optimizer, get_optimizer_config, lr_factor
 
 # Keys of the train section that must not change when a run is resumed. Of muon, only
 # whether it is on matters: its factor is a learning rate, and those may change.

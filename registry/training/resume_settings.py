@@ -13,7 +13,7 @@ from typing import Any
 
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.composition.misfit import get_node
-from registry.config.files import SHIPPED_CONFIG_DIR, inherited_files
+from registry.config.files import inherited_files
 from registry.config.init_from import flatten
 from registry.config.loaded import (
     LoadedConfig,
@@ -23,6 +23,7 @@ from registry.config.loaded import (
     merge_changes,
 )
 from registry.config.loader import load_config
+from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.options import expand_key
 from registry.errors import ConfigError
 from registry.findings import Finding

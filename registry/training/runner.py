@@ -14,9 +14,10 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from registry.build import build
-from registry.config.files import SHIPPED_CONFIG_DIR, is_resolved
+from registry.config.files import is_resolved
 from registry.config.loaded import describe_ignored_variables, source_file
 from registry.config.loader import load_config
+from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.runner_keys import check_runner_keys
 from registry.config.sections import parse_section, warn_of_ignored_keys
 from registry.data import deferred_images, out_of_distribution
@@ -41,8 +42,11 @@ from registry.training.job import Job
 from registry.training.job_state import save_record
 from registry.training.loop import Interrupted
 from registry.training.memory.activation_checkpoint import enable_checkpointing
-from registry.training.optim.optimizer import build_optimizer, describe_trained_losses
-from registry.training.optim.weight_average import WeightAverage
+from registry.training.optim.optimizer import (
+    WeightAverage,
+    build_optimizer,
+    describe_trained_losses,
+)
 from registry.training.precompute import fill_feature_cache, prepare_training_data
 from registry.training.stages import Stage, find_init_dirs, list_stages
 from registry.training.trial.preflight import try_stages

@@ -12,8 +12,8 @@ from mmengine.dist import get_dist_info
 from torch import distributed as dist
 
 from registry.build import build_model
-from registry.config.files import config_name
 from registry.config.loaded import ConfigRef, source_file
+from registry.config.locations import config_name
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import write_json
@@ -21,7 +21,7 @@ from registry.io.folders import claim_folder
 from registry.io.provenance import RELEASE
 from registry.migrations.configs import RELEASE_KEY
 from registry.runtime.device import select_device
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.type_aliases import PathLike
 
 

@@ -9,7 +9,12 @@ import numpy as np
 import pytest
 import torch
 
-from components.baselines import NO_STATIC_CAMERA, KeypointBaselines, foreground_blobs
+from components.baselines import (
+    NO_STATIC_CAMERA,
+    KeypointBaselines,
+    background_difference,
+    describe_blob,
+)
 from components.data.motion.point_tracking import track_or_hold
 from components.ops.stats.ridge import PENALTIES, fit_by_visibility, ridge
 from registry.contract import Batch
@@ -170,7 +175,7 @@ def test_a_blob_by_hand():
     """A box of 12 x 8 pixels in 64: its variance is (n^2 - 1) / 12 squared pixels."""
     frames = boxed(PLACES, 0.5 * textured(3))
     frames[4, 60:62, 1:3] = 255  # four pixels of noise
-    found = foreground_blobs(frames)
+    found = map(describe_blob, background_difference(frames))
     for (x, y), blob in zip(PLACES, found):
         left, top, right, bottom = (2 * v + 1 for v in (x, y, x + 11, y + 7))
         np.testing.assert_allclose(blob[:2], [(left + right) / 128 - 1, (top + bottom) / 128 - 1])
@@ -181,16 +186,10 @@ def test_a_blob_by_hand():
 
 def test_where_the_camera_moves_there_is_no_blob():
     wide = textured(4, 64, 160)
-    assert (
-        foreground_blobs(
-            np.stack([wide[:, 8 * t : 8 * t + 64] for t in range(12)]).astype(np.uint8)
-        )
-        is None
-    )
-    assert (
-        foreground_blobs(boxed(PLACES[:4], textured(3))) is None
-    )  # too few frames for a background
-    still = foreground_blobs(np.stack([textured(3).astype(np.uint8)] * 6))
+    panning = np.stack([wide[:, 8 * t : 8 * t + 64] for t in range(12)]).astype(np.uint8)
+    assert background_difference(panning) is None
+    assert background_difference(boxed(PLACES[:4], textured(3))) is None  # too few frames
+    still = describe_blob(background_difference(np.stack([textured(3).astype(np.uint8)] * 6))[0])
     assert np.isnan(still).all()
 
 

@@ -10,8 +10,7 @@ from components import baselines
 from components.data.media import image_spool
 from components.metrics.regression import Regression
 from components.ops.stats import aggregate
-from components.ops.stats.least_squares import BLOCK_ROWS
-from components.ops.stats.ridge import fix_swapped_labels
+from components.ops.stats.ridge import BLOCK_ROWS, fix_swapped_labels
 from registry.contract import Batch, Landmarks, Outputs
 
 

@@ -4,8 +4,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.figure_rendering.gestures import swing_arms
-from components.datasets.motions import METRES_PER_UNIT, Motions
+from components.datasets.motions import METRES_PER_UNIT, Motions, swing_arms
 from components.losses.joint_motion import JointMotion
 from components.ops.landmark_states import keep_grounded
 from components.predictors.pose_mlp import PoseMlp

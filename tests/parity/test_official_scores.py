@@ -14,9 +14,9 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from components.layers.pretrained.lpips_alexnet import lpips_network
 from components.metrics.embedding_distance import EmbeddingDistance
 from components.metrics.keypoint_distance import KeypointDistance
+from components.metrics.lpips import lpips_network
 from components.ops.image.quality import psnr, ssim
 from registry import build
 from registry.config.loader import load_config

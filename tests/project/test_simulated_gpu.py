@@ -45,7 +45,7 @@ from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk
 from tests.zoo.distillation import test_standalone
 from tests.zoo.fewshot import test_detection, test_fit, test_student_recipe
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 
 pytestmark = pytest.mark.slow

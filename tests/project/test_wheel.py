@@ -108,7 +108,7 @@ def test_folders_named_like_the_packages_do_not_hide_an_editable_install(editabl
         "assert 'encoders/stem' in registry.ENCODERS.names()\n"
         "assert 'factorized-bbc' in zoo.names()\n"
         "print(zoo.__file__, registry.__file__, components.__file__, sep='\\n')\n"
-        "print(registry.config.files.locate_config('factorized_bbc'))"
+        "print(registry.config.locations.locate_config('factorized_bbc'))"
     )
     files = run(editable, "-E", "-c", code, cwd=tmp_path).splitlines()
     source = wheel.parent / "source"

@@ -20,7 +20,7 @@ from components.data.store.reader import FrameStore
 from registry.io import checkpoint
 from tests.support import processes
 from tests.support.tiny.colour_animals import draw, make_model, truth
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot.labels.label_table import labelled_instances
 from zoo.results.result_files import ResultFiles

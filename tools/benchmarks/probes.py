@@ -45,8 +45,8 @@ def write_clip(path: str, num_frames: str) -> None:
 
 def write_face_clip(path: str, num_frames: str) -> None:
     """Write a video of a drawn face that speaks, blinks and sways."""
-    from components.data.generated.face_drawing import iter_talking_face
     from components.data.media.video_writer import write_video
+    from tools.zoo.talking_face import iter_talking_face
 
     write_video(path, iter_talking_face(FACE_SIZE, int(num_frames)), 25)
 

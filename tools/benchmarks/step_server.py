@@ -15,7 +15,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory, peak_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.training.memory.activation_checkpoint import enable_checkpointing
 from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 from registry.training.step import (

@@ -16,9 +16,8 @@ from itertools import chain
 from markdown_blocks import markdown, table, wrap
 
 from zoo.catalog import overview, recommended
-from zoo.catalog.entry import Entry
+from zoo.catalog.entry import KINDS, Entry
 from zoo.catalog.index import all_methods
-from zoo.catalog.method import KINDS
 from zoo.catalog.scores import Score, describe_runs
 
 REQUEST = re.compile(r"(<!-- (scores|headline): (.+?) -->\n).*?(?=<!-- end -->)", re.DOTALL)
@@ -36,7 +35,10 @@ def config_tables(entries: Sequence[Entry], heading: str = "##") -> Iterator[str
     yield table(("config to start with", "job"), jobs)
     yield recommended.NAMING
     yield table(("word", "meaning"), recommended.SUFFIXES.items())
-    yield wrap(f"{recommended.OTHER_SUFFIXES} The tables below have all configs, with their kind:")
+    yield wrap(
+        "Most other words name a dataset, a subject, an ablation or a stage of training. "
+        "The tables below have all configs, with their kind:"
+    )
     yield table(("kind", "meaning"), KINDS.items())
     for method in all_methods().values():
         members = [entry for entry in entries if entry.method == method.name]

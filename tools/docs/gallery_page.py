@@ -79,10 +79,11 @@ def _group(entry: zoo.Entry, config: dict[str, Any]) -> str:
 
 def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     keypoints = config["keypoints"]
-    finds, _, verb = overview.describe_outputs(config).partition(", ")
+    finds = f"{keypoints['count']} landmarks"
     if keypoints["semantics"] == "annotated":
-        finds += ": " + ", ".join(f"`{name}`" for name in keypoints["names"])
-    if verb:
+        names = ", ".join(f"`{name}`" for name in keypoints["names"])
+        finds = f"{keypoints['count']} named keypoints: {names}"
+    if verb := overview.TASK_VERBS.get(config["task"]):
         finds += f". It also {verb}."
     size = config["preprocess"]["image_size"]
     inputs = f"{size} x {size} pixels" if size else ""

@@ -31,7 +31,7 @@ from PIL import Image
 
 from components.data.media.frame_iterators import iter_video_frames
 from components.visualization.landmarks import make_palette
-from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli import main as run_command
 from zoo.cli.web_server import create_server
 

@@ -37,7 +37,7 @@ from registry.evaluation.prediction_cache import PredictionCache
 from registry.runtime.allocator import peak_memory
 from registry.type_aliases import Array
 from tools.benchmarks.processes import Checkout
-from zoo.training.scoring_memory import estimate_growth
+from zoo.training.rehearsal import estimate_growth
 
 FIT_FRAMES = 800_000
 TEST_FRAMES = 90_000

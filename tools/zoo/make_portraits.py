@@ -11,9 +11,10 @@ import io
 import numpy as np
 import torch
 from PIL import Image
+from talking_face import iter_talking_face
 
 import zoo
-from components.data.generated.face_drawing import draw_face, iter_talking_face
+from components.data.generated.face_drawing import draw_face
 from components.data.media.synthetic import png_metadata
 from components.visualization.images import to_uint8
 from registry import load_config

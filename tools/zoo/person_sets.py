@@ -13,8 +13,7 @@ from generated_sets import Subject
 from recordings import Array
 
 import zoo
-from components.data.figure_rendering.backdrops import random_backdrop
-from components.data.figure_rendering.scenes import FigureFrame
+from components.data.figure_rendering.scenes import FigureFrame, random_backdrop
 from components.data.figure_rendering.skeleton import read_skeleton
 from components.data.generated.noise import smooth_noise
 from components.data.media.resize import fit_image, resize_by_halving

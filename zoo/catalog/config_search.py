@@ -7,8 +7,9 @@ from collections.abc import Iterable
 from functools import lru_cache
 from pathlib import Path
 
-from registry.config.files import SHIPPED_CONFIG_DIR, read_config
+from registry.config.files import read_config
 from registry.config.inheritance import BASE_KEY
+from registry.config.locations import SHIPPED_CONFIG_DIR
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 

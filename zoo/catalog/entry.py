@@ -1,4 +1,4 @@
-"""The description of one model in an index."""
+"""The description of one model in an index, and of the method that it follows."""
 
 from __future__ import annotations
 
@@ -7,6 +7,14 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 BUILTIN_PROVIDER = "keypoint-zoo"
+# in the order in which they are listed
+KINDS = {
+    "paper": "The paper's experiments, at their published size",
+    "small": "Small versions, for a CPU",
+    "original": "Designs of this library, which no paper has",
+    "ablation": "Ablations and variants of the paper's experiments",
+    "stage": "Stages, which other configs train first",
+}
 
 
 class Entry(NamedTuple):  # not a dataclass: that import would slow listing down by half
@@ -37,7 +45,7 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     scope: str = ""  # how far the weights carry: one of index_file.SCOPES, if stated
     checkpoint: Mapping[str, Any] = {}  # the authors' file; see index_file.CHECKPOINT_SCHEMA
     method: str = ""  # what ``list --method`` takes
-    kind: str = ""  # one of zoo.catalog.method.KINDS, if stated
+    kind: str = ""  # one of zoo.catalog.entry.KINDS, if stated
     subject: str = ""  # what a model for users' recordings does, in a few words
     part_of: str = ""  # for a stage, an entry that starts from it
     scores: tuple[dict[str, Any], ...] = ()  # on benchmarks; see zoo.catalog.scores
@@ -49,3 +57,15 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
             f"Entry({self.name!r}, task={self.task!r}, dataset={self.dataset!r}, "
             f"weights={self.weights!r})"
         )
+
+
+class Method(NamedTuple):
+    """A paper's method, or a family of the library's own models."""
+
+    name: str  # what ``list --method`` takes
+    title: str
+    learns: str = ""  # a few words
+    authors: str = ""  # the first one and the year; empty if it has no paper of its own
+    paper: str = ""  # short citation of its paper, or else of the one that it builds on
+    paper_config: str = ""  # the entry of the paper's main experiment
+    start: str = ""  # the entry whose config to train first on a CPU

@@ -24,11 +24,10 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from zoo.catalog.entry import BUILTIN_PROVIDER
+from zoo.catalog.entry import BUILTIN_PROVIDER, Method
 from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.former import describe_former, is_former
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
-from zoo.catalog.method import Method
 from zoo.errors import PluginError, UnknownEntryError, ZooError
 from zoo.package import strict_json
 

@@ -29,8 +29,7 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
-from zoo.catalog.entry import Entry
-from zoo.catalog.method import KINDS, Method
+from zoo.catalog.entry import KINDS, Entry, Method
 from zoo.catalog.scores import BENCHMARK_SCHEMA, SCORE_SCHEMA, join_benchmarks
 from zoo.errors import IntegrityError, ZooError, escape_control_characters
 from zoo.package import schema, strict_json
@@ -209,7 +208,7 @@ def describe_error(error: Exception) -> str:
     return f"there is no {error.filename}." if isinstance(error, FileNotFoundError) else str(error)
 
 
-def warn_at_caller(code: str, message: str, category: type[Warning] | None = None) -> None:
+def warn_at_caller(code: str, message: str) -> None:
     """Warn at the caller's line outside this package: only such warnings are shown by default."""
     from registry.findings import KeypointZooWarning, as_finding, warn  # lazy: imports mmengine
 
@@ -217,4 +216,4 @@ def warn_at_caller(code: str, message: str, category: type[Warning] | None = Non
     while frame.f_back is not None and frame.f_globals.get("__name__", "").split(".")[0] == "zoo":
         level, frame = level + 1, frame.f_back
     finding = as_finding(escape_control_characters(message), code)
-    warn(finding, level, category or KeypointZooWarning)
+    warn(finding, level, KeypointZooWarning)

@@ -21,14 +21,6 @@ RUN_COMMANDS = {
 AUTHORS_WEIGHTS = "authors'"
 
 
-def describe_outputs(config: Mapping[str, Any]) -> str:
-    """Return what a package finds: ``17 named keypoints``, or ``10 landmarks, animates``."""
-    keypoints = config["keypoints"]
-    kind = "named keypoints" if keypoints["semantics"] == "annotated" else "landmarks"
-    verb = TASK_VERBS.get(config["task"])
-    return f"{keypoints['count']} {kind}" + (f", {verb}" if verb else "")
-
-
 def has_detector(config: Mapping[str, Any]) -> bool:
     """Return whether a package finds its instances in whole frames."""
     return bool(config["architecture"]["args"].get("instance_detector"))

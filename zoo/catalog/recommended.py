@@ -26,4 +26,3 @@ SUFFIXES = {
     "student": "one small network that also finds and masks its subject",
     "warp, flow": "a variant that moves the picture's own pixels, or has a loss on optical flow",
 }
-OTHER_SUFFIXES = "Most other words name a dataset, a subject, an ablation or a stage of training."

@@ -173,7 +173,7 @@ def _take_step(device: str) -> tuple[float, Tensor]:
     from registry.config.sections import parse_section
     from registry.data.loader import LazyDatasets, train_loader
     from registry.runtime.device import use_device
-    from registry.runtime.memory_format import to_channels_last
+    from registry.runtime.modules import to_channels_last
     from registry.training.optim.optimizer import build_optimizer
     from registry.training.step import TrainModule, build_optim_wrapper
 

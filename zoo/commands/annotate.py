@@ -114,7 +114,7 @@ def run(
         raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.annotate import PAGE, AnnotationSession
+    from zoo.annotate.session import PAGE, AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
     from zoo.cli.web_server import create_server, run_server
     from zoo.fewshot.labels.empty_frames import EMPTY_FILE

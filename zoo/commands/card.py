@@ -21,11 +21,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(folder: str, write: bool) -> CommandResult:
     """Run the command."""
-    from zoo.models.publishing import model_card
+    from zoo.models.publishing.model_card.card import get_repo_id, render_card
     from zoo.package import reader as package_reader
     from zoo.package import schema
-    from zoo.package.card_edits import keep_custom_keys
-    from zoo.package.clones import is_clone, write_card
+    from zoo.package.card_edits import get_user_notes, is_clone, keep_custom_keys, write_card
     from zoo.package.writer import find_stale_folders, recover, write_package
 
     root = Path(folder.removeprefix("dir:"))
@@ -34,12 +33,12 @@ def run(folder: str, write: bool) -> CommandResult:
     links = False if write else None  # the Hub's cache is not ours to change
     package = package_reader.open_package(root, weights=write, links=links, edited="README.md")
     old_card = (package.root / "README.md").read_text("utf-8", "replace")
-    text = model_card.render_card(
+    text = render_card(
         package.config,
         package.evaluation,
         license=schema.get_license(old_card) or "",
-        repo_id=model_card.get_repo_id(old_card),
-        notes=model_card.get_user_notes(old_card),
+        repo_id=get_repo_id(old_card),
+        notes=get_user_notes(old_card),
         images=sorted(file for file in package.manifest["files"] if file.startswith("assets/")),
         folder=package.root,
     )

@@ -8,10 +8,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from zoo.catalog import overview
-from zoo.catalog.entry import Entry
+from zoo.catalog.entry import KINDS, Entry
 from zoo.catalog.former import describe_former, was_bundled
 from zoo.catalog.index import is_known
-from zoo.catalog.method import KINDS
 from zoo.catalog.missing_weights import convert_command, pull_command
 from zoo.catalog.scores import describe_runs
 from zoo.cli.output import (
@@ -23,7 +22,8 @@ from zoo.cli.output import (
     format_table,
 )
 from zoo.formatting import format_number, to_json
-from zoo.models.publishing.model_card import RESULT_ORIGINS, get_backbone_license
+from zoo.models.publishing.model_card.backbones import get_backbone_license
+from zoo.models.publishing.model_card.results import RESULT_ORIGINS
 from zoo.package.backbones import get_references
 from zoo.package.schema import describe_input
 

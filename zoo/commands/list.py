@@ -15,9 +15,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from zoo.catalog import overview, recommended
-from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
+from zoo.catalog.entry import BUILTIN_PROVIDER, KINDS, Entry, Method
 from zoo.catalog.index import all_methods
-from zoo.catalog.method import KINDS, Method
 from zoo.catalog.subjects import SYNONYMS
 from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_table, notice
 
@@ -57,7 +56,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> CommandResult:
     """Run the command."""
-    from zoo.models.installed import hub_namespace
+    from zoo.models.installed.store import hub_namespace
     from zoo.models.listing import list_entries
 
     entries = list_entries(pattern or "*", exclude=exclude or (), **filters)

@@ -162,13 +162,13 @@ def _parse_frames(text: str) -> slice:
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from components.data.media.own_results import TABLE_SUFFIX
     from registry.findings import collect_findings
     from registry.runtime import shell
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
     from registry.wording import format_count
     from zoo.inference.predict import predict_to_files
-    from zoo.recordings.recording import TABLE_SUFFIX
     from zoo.results.output_folder import DOUBTFUL_SUFFIX
 
     results, left_out = [], dict[str, Exception]()

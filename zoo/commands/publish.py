@@ -76,7 +76,7 @@ def run(
     **metadata: Any,
 ) -> CommandResult:
     """Run the command."""
-    from zoo.models import installed
+    from zoo.models.installed import installer
     from zoo.package.schema import is_repo_id
 
     if repo is not None and not is_repo_id(repo):
@@ -88,7 +88,7 @@ def run(
                 "--license is required. Name the licence of the weights, such as --license "
                 "apache-2.0, or give your own with --license other --license-text FILE."
             )
-        metadata["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
+        metadata["license"] = "other" if license_text else installer.UNKNOWN_LICENSE
     notice("importing torch ...", passing=True)
     import torch
 
@@ -123,7 +123,7 @@ def run(
         lines.append(f"wrote {folder}, which is complete and loads")
     if (name := result.entry_name) is not None:
         unchanged = f"it fits '{name}'; nothing was installed"
-        lines.append(unchanged if dry_run else installed.installed_message(name))
+        lines.append(unchanged if dry_run else installer.installed_message(name))
         document["installed"] = None if dry_run else name
     if (pushed := result.pushed) is None:
         return CommandResult(document, lines)

@@ -48,13 +48,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> CommandResult:
     """Run the command."""
-    from zoo.models import installed
+    from zoo.models.installed import installer
     from zoo.models.pull import PullResult, pull
 
     if uninstall:
         if options.get("dest") or options.get("revision"):
             raise UsageError("--uninstall takes neither --dest nor --revision. Leave them out.")
-        root = installed.uninstall(ref, dry_run=dry_run)
+        root = installer.uninstall(ref, dry_run=dry_run)
         line = f"{root} would be removed" if dry_run else f"{root} was removed"
         return CommandResult({"path": root, "removed": not dry_run}, [line])
     try:
@@ -79,7 +79,7 @@ def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> Com
     if result.backbones and options.get("dest"):
         lines.append("the backbone is in the Hub cache, not in that folder")
     if result.installed:
-        lines.append(installed.installed_message(result.installed))
+        lines.append(installer.installed_message(result.installed))
     return CommandResult(result, lines)
 
 

@@ -92,7 +92,7 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.shell import program_for, resume_command
     from registry.training.runner import Interrupted
-    from zoo.models.installed import install_hint
+    from zoo.models.installed.matching import install_hint
     from zoo.training.train import check_data_choice, choose_work_dir, train
 
     clips = True if rehearse == "" else rehearse

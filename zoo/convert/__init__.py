@@ -12,6 +12,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from registry.composition.published import training_only_arguments
 from registry.errors import ConfigError, did_you_mean
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_file
@@ -19,7 +20,7 @@ from registry.runtime.progress import write_line
 from zoo.catalog.entry import Entry
 from zoo.catalog.missing_weights import describe_manual_download, describe_terms
 from zoo.errors import DownloadError
-from zoo.models import installed
+from zoo.models.installed import installer, store
 from zoo.models.installed.matching import CONVERTED_PREFIX, NOTHING_INSTALLED
 from zoo.package.reader import open_package
 from zoo.package.schema import check_license
@@ -122,7 +123,7 @@ def install_official(entry: Entry) -> Path:
         OSError: the folder of installed weights cannot be written.
     """
     assert entry.converter is not None
-    check_destination(installed.package_folder(entry.name), overwrite=True)
+    check_destination(store.package_folder(entry.name), overwrite=True)
     url = entry.checkpoint["url"]
     terms = describe_terms(entry)
     write_line(terms)
@@ -138,7 +139,7 @@ def install_official(entry: Entry) -> Path:
                 entry.converter,
                 location,
                 folder,
-                license=installed.UNKNOWN_LICENSE,
+                license=installer.UNKNOWN_LICENSE,
                 config=entry.name,
                 notes=terms,
             )
@@ -146,7 +147,7 @@ def install_official(entry: Entry) -> Path:
             other_way = describe_manual_download(entry)
             message = f"{error} {NOTHING_INSTALLED} There is another way. {other_way}"
             raise DownloadError(message) from error
-        return installed.install(open_package(folder), entry.name, f"checkpoint {url}")
+        return installer.install(open_package(folder), entry.name, f"checkpoint {url}")
 
 
 def load(source: str, file: str | Path) -> dict[str, Tensor]:
@@ -185,7 +186,7 @@ def _build_with_weights(
     from registry.io import checkpoint
     from zoo.models import metadata
 
-    training_only = metadata.training_only_arguments(resolve(cfg["model"]["type"], "model"))
+    training_only = training_only_arguments(resolve(cfg["model"]["type"], "model"))
     weights = {
         f"pipeline.{key}": value
         for key, value in state.items()

@@ -9,8 +9,8 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.labels import Labels, make_labels
+from components.data.pseudo_labels import find_consensus
 from components.ops.flips import flip_order
-from components.ops.stats.consensus import find_consensus
 from registry.instances import Detections
 from registry.type_aliases import Array
 from zoo.inference.chain.detection import TopDown

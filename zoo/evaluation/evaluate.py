@@ -13,9 +13,10 @@ import torch
 
 from components.data.store.reader import is_prepared
 from registry.config.data_override import locate_data
-from registry.config.files import SHIPPED_CONFIG_DIR, read_config
+from registry.config.files import read_config
 from registry.config.loaded import ConfigRef
 from registry.config.loader import load_config, plain_options
+from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import find_differences

@@ -14,9 +14,10 @@ from typing import Any
 
 from components.data.students.rounds import TRAINED_PARTS as STUDENT_PARTS
 from registry.build import build, without_pretrained
-from registry.config.files import SHIPPED_CONFIG_DIR, locate_config, read_config, unused_variables
+from registry.config.files import read_config, unused_variables
 from registry.config.init_from import split_reference
 from registry.config.loader import load_config
+from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.sections import SECTION_NAMES, is_recipe
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair, require_square

@@ -44,7 +44,7 @@ from zoo.recordings.inputs import expand_folder_of_videos
 from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.mask_files import MaskFiles
 from zoo.results.output_folder import OutputFolder, without_overlays
-from zoo.results.overlays import write_overlays
+from zoo.results.result_files import write_overlays
 from zoo.results.result_record import EarlierResult
 from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.tracks import Tracks

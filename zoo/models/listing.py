@@ -13,7 +13,7 @@ from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries
 from zoo.catalog.subjects import SUBJECT_OF_WORD, find_subjects, find_words, parse_subject
 from zoo.errors import ZooError
-from zoo.models import installed
+from zoo.models.installed import store
 
 COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
     "<=": operator.le,
@@ -73,8 +73,8 @@ def list_entries(
 
         entries = list_hub()
     elif source == "index":
-        entries = installed.with_installed(all_entries().values())
-        if owner := installed.hub_namespace(namespace):
+        entries = store.with_installed(all_entries().values())
+        if owner := store.hub_namespace(namespace):
             entries = [
                 _with_namespace_weights(e, owner) if e.weights == "none" else e for e in entries
             ]
@@ -140,7 +140,7 @@ def _with_namespace_weights(entry: Entry, namespace: str) -> Entry:
     repo_id = f"{namespace}/{entry.name}"
     with suppress(OSError, ZooError):  # loading reports what is damaged
         if snapshot := cache.find_snapshot(repo_id, None, None):
-            entry, commit = installed.with_package_metadata(entry, snapshot), snapshot.name
+            entry, commit = store.with_package_metadata(entry, snapshot), snapshot.name
             origin = f"hf:{repo_id}@{commit[:8]}"
             return entry._replace(weights="hub", repo_id=repo_id, commit=commit, origin=origin)
     return entry

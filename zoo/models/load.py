@@ -20,7 +20,7 @@ from registry.io.run_record import read_framing
 from registry.migrations.configs import migrate_architecture
 from registry.migrations.runs import read_package_framing
 from registry.runtime.device import select_device
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry

@@ -11,7 +11,7 @@ from typing import Any
 from torch import nn
 
 from registry.build import build, get_slot, is_component, is_setting, resolve
-from registry.composition.published import training_only_arguments as training_only_arguments
+from registry.composition.published import training_only_arguments
 from registry.config.init_from import split_reference
 from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR

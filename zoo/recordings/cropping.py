@@ -15,8 +15,8 @@ from components.data.media.skipped_files import report_skipped
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.database import open_database
 from components.data.store.reader import STORE_FILE, FrameStore
-from components.data.store.removal import keep_recordings, list_finished
 from components.data.store.repeat import digest_recording
+from components.data.store.replaced import keep_recordings, list_finished
 from components.data.subjects.find import LABEL_FREE_FINDER, TRACKED_FINDER, finder_config
 from components.readers.video import Video
 from registry.findings import Finding

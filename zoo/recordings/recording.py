@@ -21,9 +21,7 @@ from components.data.media.downscale import MIN_PIXELS, iter_downscaled
 from components.data.media.files import VIDEO_SUFFIXES, is_heif, is_image
 from components.data.media.frame_iterators import list_images
 from components.data.media.images import read_frame, read_image
-from components.data.media.own_results import CUTOUT_SUFFIXES as CUTOUT_SUFFIXES
-from components.data.media.own_results import MASKS_SUFFIX as MASKS_SUFFIX
-from components.data.media.own_results import TABLE_SUFFIX as TABLE_SUFFIX
+from components.data.media.own_results import CUTOUT_SUFFIXES, MASKS_SUFFIX, TABLE_SUFFIX
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import Colour, read_on

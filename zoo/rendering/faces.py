@@ -13,9 +13,8 @@ from torch import Tensor
 from components.data.media.resize import Crop, check_crop
 from components.data.motion.windows import window_around
 from components.pipelines.portrait import Portrait
-from components.rendering.portrait.clip_survey import Clip, survey_clip
+from components.rendering.portrait.clip_survey import Clip, Reference, choose_reference, survey_clip
 from components.rendering.portrait.face_finding import NO_FACE, Box
-from components.rendering.portrait.reference_frame import Reference, choose_reference
 from registry.errors import ConfigError
 from registry.findings import Finding, warn
 from registry.runtime.progress import write_line, write_status

@@ -11,8 +11,8 @@ from typing import Any
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
-from registry.config.files import locate_config
 from registry.config.loader import load_config
+from registry.config.locations import locate_config
 from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets

@@ -14,13 +14,13 @@ from pathlib import Path
 from components.data.formats.csv_tables import escape_cell, time_decimals
 from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
 from components.data.formats.result_formats import FORMATS, check_formats, write_result
-from components.data.media.own_results import OVERLAY_SUFFIXES
+from components.data.media.own_results import OVERLAY_SUFFIXES, TABLE_SUFFIX
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import TABLE_SUFFIX, name_of_drawn, recording_name
+from zoo.recordings.recording import name_of_drawn, recording_name
 from zoo.results.result_record import (
     DIGESTS_SUFFIX,
     PRECISION_SUFFIX,

@@ -10,14 +10,19 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.result_formats import FORMATS, check_formats
+from components.data.media.own_results import MASKS_SUFFIX, TABLE_SUFFIX
+from components.visualization.images import write_png
+from components.visualization.landmarks import draw_landmarks
 from registry.io.atomic import rename_with_retry
 from registry.io.folders import claim_file, sha256
-from registry.runtime.progress import write_line
+from registry.runtime.progress import track_progress, write_line
 from zoo.package.writer import staging_folder
 from zoo.recordings.fingerprint import check_unchanged
-from zoo.recordings.recording import MASKS_SUFFIX, TABLE_SUFFIX, VideoRecording
+from zoo.recordings.recording import Recording, VideoRecording
+from zoo.results.clips import save_overlay
+from zoo.results.drawing import draw_tracks, marker_reference_size
 from zoo.results.output_folder import OutputFolder
-from zoo.results.overlays import write_overlays
+from zoo.results.png_folder import unique_stems
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.results.tracks import Tracks
 
@@ -175,3 +180,31 @@ def _locate_recording(tracks: Tracks, recording: str | Path | None) -> Tracks:
         advice = "If it still shows the same frames, give it with --video PATH."
         check_unchanged(source, tracks.source_digest, advice)
     return replace(tracks, source=source)
+
+
+def write_overlays(
+    recording: Recording, tracks: Tracks, folder: OutputFolder, name: str
+) -> tuple[Path, ...]:
+    """Write ``NAME_landmarks.mp4``, or a PNG per image; none of a gone or replaced recording."""
+    if recording.is_replaced:
+        return ()
+    if recording.reader is not None:
+        path = folder.reserve(f"{name}_landmarks.mp4")
+        recording.reader.skip_color_if_gray()
+        return (save_overlay(recording, tracks, path, strict=False),)
+    size, paths, stems = marker_reference_size(tracks), [], unique_stems(recording.images)
+    indices = np.arange(len(recording.images))[tracks.predicted].tolist() if stems else []
+    for t in track_progress(indices, len(indices), "drawing"):
+        if not (file := recording.images[t]).is_file():
+            continue
+        if recording.is_images and tracks.xy.shape[1] == 1 and tracks.regions is None:
+            scores = None if tracks.scores is None else tracks.scores[t, 0]
+            image = draw_landmarks(
+                recording.read_image(t), tracks.xy[t, 0], tracks.edges, scores=scores
+            )
+        else:
+            image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
+        stem = name if file == recording.path else f"{name}_landmarks/{stems[t]}"
+        paths.append(folder.reserve(f"{stem}_landmarks.png"))
+        write_png(paths[-1], image)
+    return tuple(paths)

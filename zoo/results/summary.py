@@ -16,10 +16,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.spreadsheet import escape_cell, unescape_cell
+from components.data.media.own_results import TABLE_SUFFIX
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import TABLE_SUFFIX
 from zoo.results.tracks import Tracks
 
 SUMMARY_FILE = "predict_summary.tsv"

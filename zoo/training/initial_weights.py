@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from registry.build import is_component, resolve
+from registry.composition.published import training_only_arguments
 from registry.errors import ConfigError
 from registry.training.initial_weights import InitialWeights
 from zoo.errors import ZooError
 from zoo.models.load import load
-from zoo.models.metadata import training_only_arguments
 from zoo.models.publishing.as_part import describe_as_part
 
 

@@ -20,7 +20,7 @@ from registry.training.work_dir import find_resume_checkpoint
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
 from zoo.catalog.missing_weights import convert_command, pull_command
-from zoo.models import installed
+from zoo.models.installed import store
 
 # An init config may differ in these from the shipped one, and still ask for the same weights.
 IMMATERIAL_KEYS = (
@@ -67,7 +67,7 @@ def _takes_installed(
     entry: Entry, init_cfg: Mapping[str, Any], init_dir: Path, *, resuming: bool
 ) -> bool:
     """Decide whether a run without a checkpoint starts from an entry, and tell the user."""
-    [entry] = installed.with_installed([entry])
+    [entry] = store.with_installed([entry])
     changed = _changed_keys(init_cfg, entry)
     last = init_dir / "last.pth"
     obstacle = ""

@@ -15,9 +15,10 @@ from pathlib import Path
 from typing import Any
 
 from components.hooks.stopwatch import TimingFinished
-from registry.config.files import config_name, read_config
+from registry.config.files import read_config
 from registry.config.loaded import ConfigRef, get_load_record, source_file
 from registry.config.loader import load_config, plain_options
+from registry.config.locations import config_name
 from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
 from registry.config.sections import parse_section

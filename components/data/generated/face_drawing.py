@@ -5,9 +5,7 @@ Coordinates are normalized: the picture is 2 wide, and y points down.
 
 from __future__ import annotations
 
-import math
-from collections.abc import Iterator, Sequence
-from functools import cache
+from collections.abc import Sequence
 
 import cv2
 import numpy as np
@@ -91,17 +89,3 @@ def draw_face(
         paint((235, 230, 220), 0, 0.294 + drop / 8, 0.055, drop / 6)  # the teeth
     small = cv2.resize(image, (size, size), interpolation=cv2.INTER_AREA)
     return np.asarray(small.round().clip(0, 255), np.uint8)
-
-
-def iter_talking_face(size: int, num_frames: int) -> Iterator[Array]:
-    """Yield frames (size, size, 3) of a face that speaks, blinks and sways; 24 are one cycle."""
-
-    @cache
-    def draw(t: int) -> Array:
-        mouth, eyes = 0.8 * math.sin(math.pi * t / 8) ** 2, min(abs(t - 15) / 2, 1)
-        angle = 5 * math.sin(math.pi * t / 12)  # degrees, around the base of the neck
-        sway = cv2.getRotationMatrix2D((size / 2, 0.9 * size), angle, 1)
-        face = draw_face(size, mouth=mouth, eyes=eyes)
-        return cv2.warpAffine(face, sway, (size, size), borderMode=cv2.BORDER_REPLICATE)
-
-    return (draw(t % 24) for t in range(num_frames))

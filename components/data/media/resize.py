@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 
 from components.data.media.grayscale import squeeze_gray
 from components.ops.pixel_coordinates import from_pixel
-from registry.framing import FIT_MODES as FIT_MODES
+from registry.framing import FIT_MODES
 from registry.image_size import ImageSize, as_pair, aspect_of
 from registry.type_aliases import Array
 

@@ -10,7 +10,6 @@ from typing import NamedTuple, TypeVar
 import cv2
 import numpy as np
 
-from components.data.motion.medians import masked_median_image
 from registry.type_aliases import Array
 
 T = TypeVar("T")
@@ -21,6 +20,7 @@ NOISE_LEVEL = 10  # grey levels by which noise and compression change a colour
 MIN_VISIBLE_FRACTION = 0.65  # of the frames, in which a background pixel must be unoccluded
 MIN_AREA_FRACTION = 0.05  # of the background; a smaller static region belongs to a subject
 UNOBSERVED = np.iinfo(np.int16).max  # marks a pixel outside every frame
+_HIDDEN = np.int16(256)  # sorts after every colour
 
 
 class Background(NamedTuple):
@@ -171,3 +171,28 @@ def _estimate_shift(before: Array, after: Array, initial: Array) -> Array:
         if np.abs(update).max() < 0.01:
             break
     return np.asarray(shift)
+
+
+def median_image(images: Array) -> Array:
+    """Return the median of each value; between two, their mean, rounded down.
+
+    Shapes:
+        (T, ...) uint8 -> (...) uint8
+    """
+    # a radix sort is faster than `np.median`
+    ordered = np.sort(images.reshape(len(images), -1).T.copy(), kind="stable")
+    total = ordered[:, (len(images) - 1) // 2].astype(np.uint16) + ordered[:, len(images) // 2]
+    return np.asarray(total // 2, np.uint8).reshape(images.shape[1:])
+
+
+def masked_median_image(images: Array, is_visible: Array) -> Array:
+    """Return the median of the visible values; between two, the lower. It is 0 without any.
+
+    Shapes:
+        (T, H, W, 3) from 0 to 255, (T, H, W) bool -> (H, W, 3) uint8
+    """
+    counts = is_visible.sum(axis=0)[..., None, None]
+    values = np.where(is_visible[..., None], images, _HIDDEN)
+    ordered = np.sort(np.moveaxis(values, 0, -1).copy(), axis=-1)
+    median = np.take_along_axis(ordered, np.maximum(counts - 1, 0) // 2, axis=-1)
+    return np.where(counts > 0, median, 0)[..., 0].astype(np.uint8)

@@ -12,6 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.motion.background import median_image
 from components.data.motion.blobs import (
     Blob,
 )
@@ -21,7 +22,6 @@ from components.data.motion.foreground import (
     edge_strength,
     find_blobs,
 )
-from components.data.motion.medians import median_image
 from components.data.motion.optical_flow import sparse_flow
 from registry.type_aliases import Array
 

@@ -13,6 +13,7 @@ import cv2
 import numpy as np
 
 from components.data.media.grayscale import expand_gray, squeeze_gray
+from components.data.motion.background import median_image
 from components.data.motion.blobs import (
     MIN_SUBJECT_AREA_RATIO,
     Blob,
@@ -26,7 +27,6 @@ from components.data.motion.lighting import (
     find_sharp_regions,
     has_soft_outline,
 )
-from components.data.motion.medians import median_image
 from registry.type_aliases import Array
 
 ANALYSIS_SIZE = 320  # pixels, the longer side of the frames that are analysed

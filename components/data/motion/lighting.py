@@ -9,7 +9,7 @@ from __future__ import annotations
 import cv2
 import numpy as np
 
-from components.data.motion.medians import median_image
+from components.data.motion.background import median_image
 from registry.type_aliases import Array
 
 GAIN_TOLERANCE = 0.03  # a smaller change of brightness is ignored

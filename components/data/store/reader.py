@@ -38,11 +38,8 @@ from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import RecordingFrames, match_frames, stated_names
 from components.data.store import originals
 from components.data.store.database import (
-    FORMAT_VERSION,
     INCOMPLETE_MESSAGE,
-    OPTIONAL_TABLES,
     STORE_FILE,
-    TABLES,
     connect,
     decode_points,
     is_prepared,
@@ -57,23 +54,7 @@ from registry.runtime import shell
 from registry.subjects import UNKNOWN
 from registry.type_aliases import Array
 
-__all__ = [
-    "AUTOCROP_READERS",
-    "FORMAT_VERSION",
-    "INCOMPLETE_MESSAGE",
-    "INSTANCE_READERS",
-    "MAX_CACHE_BYTES",
-    "MAX_DETAIL_SIZE",
-    "OPTIONAL_TABLES",
-    "STORE_FILE",
-    "TABLES",
-    "FrameStore",
-    "connect",
-    "decode_points",
-    "is_prepared",
-    "prepare_hint",
-    "read_prepared",
-]
+__all__ = ["STORE_FILE", "FrameStore", "is_prepared", "prepare_hint"]
 
 
 AUTOCROP_READERS = ("video", "deeplabcut")

@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.media.resize import FIT_MODES
 from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.store.database import (
     FORMAT_VERSION,
@@ -43,6 +42,7 @@ from components.data.store.searches import record_search
 from components.data.store.subject_tables import read_crops, read_finders
 from components.data.subjects.find import STUDENT_FINDER
 from registry.errors import ConfigError, RunError
+from registry.framing import FIT_MODES
 from registry.io.atomic import translate_disk_errors
 from registry.io.folders import claim_folder
 from registry.io.provenance import RELEASE

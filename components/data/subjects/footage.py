@@ -14,7 +14,6 @@ import numpy as np
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import DEFAULT_CROP_SCALE
-from components.data.motion.bars import find_picture
 from components.data.motion.camera import (
     MAX_STATIC_SHIFT,
     MAX_STATIC_STEP,
@@ -23,7 +22,7 @@ from components.data.motion.camera import (
     keeps_its_scene,
     typical_shift,
 )
-from components.data.motion.cuts import CutDetector, are_photographs
+from components.data.motion.cuts import CutDetector, are_photographs, find_picture
 from components.data.motion.foreground import sample_frames
 from components.data.motion.frame_cache import DownscaledFrames
 from components.data.motion.lighting import equalize_brightness

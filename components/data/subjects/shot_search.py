@@ -10,14 +10,17 @@ from functools import cache, partial
 from itertools import groupby
 from typing import Any
 
+import cv2
+import numpy as np
+
 from components.data.motion.keyframe_choice import sample_evenly
-from components.data.motion.windows import mask_box
+from components.data.motion.windows import draw_mask, mask_box
 from components.data.subjects.following import follow_subject, segment_box
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe
-from components.data.subjects.reidentification import Appearance, View
 from components.data.subjects.survey import NUM_FRAMES, Survey, is_same_subject
 from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
+from registry.type_aliases import Array
 
 PATIENCE_SECONDS = 1.5  # for which a lost subject is awaited near its last place
 MIN_SEARCHED_SECONDS = 1.0  # a shorter absence is not searched with the detector
@@ -26,6 +29,13 @@ MAX_COMPARED = 4  # subjects of a keyframe, whose looks are compared with those 
 
 # Returns the box of a lost subject in one of some keyframes, if it is there.
 FindAgain = Callable[[Sequence[Keyframe]], Prompt | None]
+View = tuple[Keyframe, Mask]
+
+VIEW_SIZE = (32, 64)  # pixels to which a subject's box is resized
+NUM_STRIPES = 2  # from top to bottom, so that a shirt does not pass for trousers
+COLOUR_BINS = (4, 16, 16)  # of CIELAB; few for lightness, which changes with the light
+MIN_SIMILARITY = 0.85  # one subject mostly has more from two sides, and different ones have less
+RIVAL_MARGIN = 0.1  # by which the subject must be more like itself than any other subject is
 
 
 class ShotSearch:
@@ -280,3 +290,40 @@ class ShotSearch:
 
 def _box(mask: Mask) -> Box:
     return mask_box(mask.pixels, mask.window) or mask.window
+
+
+class Appearance:
+    """What a subject looks like.
+
+    Args:
+        views: of the subject itself; at least one.
+        rivals: views of others that were seen beside it.
+
+    Attributes:
+        min_similarity: what `compare` gives at least for the same subject. It is above 1 if a
+            rival looks the same, so that neither is taken for the other.
+    """
+
+    def __init__(self, views: Sequence[View], rivals: Sequence[View]) -> None:
+        self._histograms = np.stack([_measure_colours(view) for view in views])
+        limits = [self.compare(rival) + RIVAL_MARGIN for rival in rivals]
+        self.min_similarity = max([MIN_SIMILARITY, *limits])
+
+    def compare(self, view: View) -> float:
+        """Return the Bhattacharyya coefficient of a view and the subject's nearest, from 0 to 1."""
+        return float(np.sqrt(self._histograms * _measure_colours(view)).sum(axis=1).max())
+
+
+def _measure_colours(view: View) -> Array:
+    """Return the joint histogram of stripes and colours within a mask, flat and with a sum of 1."""
+    keyframe, mask = view
+    image, window = keyframe.cut(mask_box(mask.pixels, mask.window) or mask.window)
+    small = cv2.resize(image, VIEW_SIZE, interpolation=cv2.INTER_AREA)
+    colours = cv2.cvtColor(small, cv2.COLOR_RGB2LAB)
+    rows, columns = np.nonzero(draw_mask(mask, window, VIEW_SIZE))
+    samples = np.column_stack((rows, colours[rows, columns]))
+    # the bins are shifted by a half, or every grey would lie on an edge between them
+    lightness, *hues = COLOUR_BINS
+    ranges = [(0, VIEW_SIZE[1]), (0, 256), *((-128 / n, 256 - 128 / n) for n in hues)]
+    counts = np.histogramdd(samples, (NUM_STRIPES, lightness, *hues), ranges)[0].ravel()
+    return np.asarray(counts / max(counts.sum(), 1))

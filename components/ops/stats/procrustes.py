@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MAX_UPRIGHT_ANGLE = 0.3  # radians by which an upright pose may be rotated to fit another
 

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.ops.stats.aggregate import clip_name
-from components.ops.stats.least_squares import least_squares, row_blocks
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 PENALTIES = 10.0 ** np.arange(-6, 4.01, 1 / 3)  # times the mean row's sum of squares
 MAX_ERROR_RATIO = 1.5  # the equivariant fit is used below this multiple of the linear fit's error
@@ -22,6 +18,8 @@ MAX_GROUP_FRAMES = 100  # frames of one cross-validation group
 MAX_SWAP_ROUNDS = 100  # iterations of `fix_swapped_labels`; a few are enough
 MAX_FIT_FRAMES = 20_000  # of the scores beside a paper's own; MAFL's 19,000 are used whole
 MAX_CACHED_BYTES = 2**23  # of the arguments of a fit that is kept for other protocols
+BLOCK_ROWS = 20_000
+MIN_SINGULAR_RATIO = 1e-6  # directions below this part of the largest one are float32 noise
 
 
 def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array], Array]) -> Array:
@@ -217,3 +215,26 @@ def fit_ridge(x: Array, y: Array, groups: Array) -> tuple[Callable[[Array], Arra
     shrinkage = shrinkages[int(np.argmin(errors))]
     weights = right @ ((shrinkage[:-1] / singular)[:, None] * projected[:-1])
     return lambda x_test: mean + (x_test - centre) @ weights, min(errors)
+
+
+def row_blocks(count: int, size: int = BLOCK_ROWS) -> list[slice]:
+    """Return consecutive slices of at most ``size`` rows that cover ``count`` rows."""
+    return [slice(start, start + size) for start in range(0, max(count, 1), size)]
+
+
+def least_squares(blocks: Iterable[tuple[Array, Array]]) -> Array:
+    """Return the weights w of least norm that minimise |x w - y| over the rows of all blocks.
+
+    With x = Q R, the rows seen so far are replaced by R and Q^T y. That keeps the solution and the
+    singular values, whereas the normal equations would square the condition number.
+
+    Shapes: each block has x (n, P) and y (n, Q); returns (P, Q).
+    """
+    remaining = iter(blocks)
+    x, y = next(remaining)
+    for next_x, next_y in remaining:
+        orthonormal, triangular = np.linalg.qr(x)
+        x = np.concatenate((triangular, next_x))
+        y = np.concatenate((orthonormal.T @ y, next_y))
+    # not a solve: unused landmarks may all collapse to one point
+    return np.linalg.lstsq(x, y, rcond=MIN_SINGULAR_RATIO)[0]

@@ -42,7 +42,7 @@ class Muon(torch.optim.Adam):
                     batches[len(kernel), kernel.get_device()].append(kernel)
             for kernels in batches.values():
                 updates = [self._update(kernel, group) for kernel in kernels]
-                directions = orthogonalize_all([update.flatten(1) for update in updates])
+                directions = orthogonalize([update.flatten(1) for update in updates])
                 for kernel, update, direction in zip(kernels, updates, directions):
                     if skip is not None:
                         direction = direction.masked_fill(skip > 0, 0)
@@ -64,13 +64,11 @@ class Muon(torch.optim.Adam):
         return grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta).movedim(1, -1)
 
 
-def orthogonalize(matrix: Tensor) -> Tensor:
-    """Return a matrix (M, N) with the same singular vectors, and values from about 0.7 to 1.2."""
-    return orthogonalize_all([matrix])[0]
+def orthogonalize(matrices: list[Tensor]) -> list[Tensor]:
+    """Return matrices with the same singular vectors, and values from about 0.7 to 1.2.
 
-
-def orthogonalize_all(matrices: list[Tensor]) -> list[Tensor]:
-    """Return :func:`orthogonalize` of matrices that have the same number of rows."""
+    All must have the same number of rows.
+    """
     matrices = [x / (torch.linalg.vector_norm(x) + 1e-7) for x in matrices]
     for num_steps in NS_STEPS:
         factors = _newton_schulz_factor(torch.stack([x @ x.T for x in matrices]), num_steps)

@@ -1,4 +1,4 @@
-"""The optimizer and the schedulers of a run: Adam or Muon by ``train``, or mmengine's by name."""
+"""A run's optimizer, schedulers and weight average: by ``train``, or mmengine's by name."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from mmengine.logging import MMLogger
 from mmengine.optim import DefaultOptimWrapperConstructor
 from mmengine.registry import OPTIMIZERS, PARAM_SCHEDULERS
 from torch import nn
+from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
 from registry.config.runner_keys import as_list, check_keys, runner_settings
 from registry.config.sections import Train
@@ -208,3 +209,52 @@ def resumed_groups(
         kept = {k: v for k, v in old.items() if k.removeprefix("initial_") not in SCHEDULED_KEYS}
         groups.append({**new, **kept})
     return groups
+
+
+def lr_factor(points: Any, iteration: int) -> float:
+    """Interpolate ``(iteration, factor)`` points linearly; constant beyond both ends.
+
+    Two points at the same iteration make a step: the second holds from there on.
+
+    Example:
+        >>> lr_factor([(100, 1.0), (200, 0.0)], 150)
+        0.5
+        >>> [lr_factor([(60, 1.0), (60, 0.1)], i) for i in (59, 60)]
+        [1.0, 0.1]
+    """
+    if not points:
+        return 1.0
+    before = [p for p in points if p[0] <= iteration]
+    after = [p for p in points if p[0] > iteration]
+    if not before:
+        return float(after[0][1])
+    if not after:
+        return float(before[-1][1])
+    (start, start_factor), (end, end_factor) = before[-1], after[0]
+    return float(start_factor + (end_factor - start_factor) * (iteration - start) / (end - start))
+
+
+class WeightAverage(AveragedModel):
+    """torch's average, except that it does not copy its count to the GPU, which waits for that.
+
+    Args:
+        model: it is copied to ``module``.
+        decay: the share of the average that an update keeps.
+    """
+
+    def __init__(self, model: nn.Module, decay: float) -> None:
+        super().__init__(model)
+        self._blend = get_ema_multi_avg_fn(decay)  # type: ignore[no-untyped-call]
+
+    @torch.no_grad()
+    def update_parameters(self, model: nn.Module) -> None:
+        """Move the average towards the parameters, or start it there; buffers are copied."""
+        copied = list(zip(self.module.buffers(), model.buffers(), strict=True))
+        averages, parameters = list(self.module.parameters()), list(model.parameters())
+        if self.n_averaged:
+            self._blend(averages, parameters, None)
+        else:
+            copied += zip(averages, parameters, strict=True)
+        for average, value in copied:
+            average.copy_(value)
+        self.n_averaged += 1

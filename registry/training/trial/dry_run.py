@@ -31,7 +31,7 @@ from registry.findings import Finding, as_finding, warn
 from registry.io import checkpoint
 from registry.ports import get_ports
 from registry.runtime.device import select_device
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.training.initial_weights import get_submodule
 from registry.training.memory.activation_checkpoint import enable_checkpointing
 from registry.training.optim.optimizer import (

@@ -193,12 +193,3 @@ def test_a_size_is_for_those_of_several_files_that_state_none():
     write_rows([header, *([128, 128, *2 * xy.ravel() + 0.5] for xy in PIXELS[:8])], "all/1.csv")
     write_poses(PIXELS[8:], "all/2.csv")
     assert_poses(Poses(source="all", size=SIZE))
-
-
-def test_the_reader_of_a_subclass_gets_its_folder():
-    class OwnPoses(Poses):
-        def _read(self, source, split):
-            return super()._read(f"{source}/poses.csv", split)
-
-    write_poses(PIXELS, "all/poses.csv")
-    assert_poses(OwnPoses(source="all", size=SIZE))

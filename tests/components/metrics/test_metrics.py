@@ -14,7 +14,7 @@ from safetensors.torch import save_file
 from torch.nn import functional as F
 
 from components.hooks import validation
-from components.layers.pretrained.i3d import i3d
+from components.metrics.fvd import i3d
 from components.ops.image.quality import ssim
 from registry import METRICS, ROLES, ConfigError, build
 from registry.build import build_model

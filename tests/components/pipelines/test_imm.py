@@ -18,7 +18,7 @@ from components.layers.tensorflow_parity import TfUpsample2, init_truncated, tf_
 from components.visualization.panels import draw_panel
 from registry import ConfigError, build, load_config
 from registry.contract import Appearance, Batch, Landmarks, Outputs
-from registry.training.optim.lr_schedule import lr_factor
+from registry.training.optim.optimizer import lr_factor
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper
 from tests.support.paths import ROOT

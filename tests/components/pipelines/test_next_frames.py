@@ -11,13 +11,12 @@ from torch.distributions import Normal, kl_divergence
 
 import zoo
 from components.losses.frames import Frames
-from components.ops.image.dynamic_filters import apply_kernels
 from components.ops.landmark_states import from_states, to_states
 from components.ops.latent_noise import fixed_noise
 from components.ops.latent_noise import kl_divergence as divergence
 from components.pipelines.next_frames import NextFrames
 from components.predictors.learned_prior import LearnedPrior
-from components.predictors.savp import Savp
+from components.predictors.savp import Savp, apply_kernels
 from registry import ConfigError, build, load_config
 from registry.contract import Batch, Outputs
 from zoo.inference.predict import predict_to_files

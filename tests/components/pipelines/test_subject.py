@@ -16,9 +16,9 @@ from components.losses.regions import Regions as RegionsLoss
 from components.losses.scored_state import ScoredState
 from components.motions.regions import Regions as RegionsMotion
 from components.ops.grid import plane
-from components.ops.image.revealed import reveal_background
 from components.ops.regions import grid_cells, silhouette_coordinates
 from components.predictors.relative_lstm import RelativeLstm
+from components.rendering.context_background import reveal_background
 from components.transforms.cut_and_paste import CutAndPaste
 from components.transforms.move_states import MoveStates, cut_at_sides
 from registry import load_config

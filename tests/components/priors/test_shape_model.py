@@ -5,8 +5,7 @@ import pytest
 import torch
 from scipy.linalg import sqrtm
 
-from components.ops.stats import pose_matching
-from components.priors.shape_model import ShapeModel
+from components.priors.shape_model import ShapeModel, match_moments
 
 LIMBS = ((0, 1), (1, 2), (1, 3), (2, 4), (2, 5))
 
@@ -82,12 +81,12 @@ def test_keypoints_follow_a_shift_and_a_zoom():
 
 
 def test_moments_are_matched_by_the_optimal_transport_of_gaussians(monkeypatch):
-    monkeypatch.setattr(pose_matching, "MODE_NOISE", 0.0)
+    monkeypatch.setattr("components.priors.shape_model.MODE_NOISE", 0.0)
     rng = np.random.default_rng(0)
     x, y = (rng.normal(size=(40, 4)) @ rng.normal(size=(4, 4)) + shift for shift in (0, 3))
     root = sqrtm(np.cov(y.T))  # the closed form from the other side than the code's
     transport = root @ np.linalg.inv(sqrtm(root @ np.cov(x.T) @ root)) @ root
-    moved = pose_matching.match_moments(*(torch.tensor(v).view(40, 2, 2) for v in (x, y)))
+    moved = match_moments(*(torch.tensor(v).view(40, 2, 2) for v in (x, y)))
     np.testing.assert_allclose(moved.flatten(1), y.mean(0) + (x - x.mean(0)) @ transport, atol=1e-6)
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from registry import ConfigError, load_config
 from registry.config import Data, Evaluate, Train
-from registry.config.files import config_name
+from registry.config.locations import config_name
 from registry.config.options import parse_options
 from registry.config.sections import parse_section, validate
 from tests.support.runs import ROOT

@@ -14,7 +14,7 @@ from registry.config.sections import Data
 from registry.contract import Batch, Landmarks, Outputs
 from registry.data.loader import RankSampler, SeededDataset, evenly_spaced, to_batch
 from registry.evaluation.results_table import format_results, summarize_results
-from registry.training.optim.lr_schedule import lr_factor
+from registry.training.optim.optimizer import lr_factor
 
 
 def metric(**options: object) -> object:

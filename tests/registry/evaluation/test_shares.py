@@ -15,9 +15,8 @@ from registry import METRICS, build
 from registry.config.sections import Data
 from registry.contract import Landmarks, Layers, Outputs
 from registry.data.loader import LazyDatasets
-from registry.evaluation import shares
-from registry.evaluation.batch_loop import score_predictors
-from registry.evaluation.shares import Share, is_divisible
+from registry.evaluation import batch_loop
+from registry.evaluation.batch_loop import Share, is_divisible, score_predictors
 from tests.support.runs import start_two_ranks
 from zoo.cli import main
 
@@ -78,7 +77,7 @@ def score(metric, patch, world_size, has_clips=False):
             reports.insert(0, pickle.dumps(work(rank)))
             return [] if rank else enumerate(map(pickle.loads, reports))
 
-        patch.setattr(shares, "map_distributed", exchange)
+        patch.setattr(batch_loop, "map_distributed", exchange)
         patch.setattr(Share, "of_this_process", lambda rank=rank: Share(rank, world_size))
         datasets, guesses = LazyDatasets(Data()), {}
         for split in ("fit", "test"):

@@ -39,7 +39,7 @@ def test_five_quintic_steps_act_on_each_singular_value(shape, dtype, tolerance):
     matrix = torch.randn(shape, generator=torch.Generator().manual_seed(0))
     u, _, v = torch.linalg.svd(matrix, full_matrices=False)
     values = torch.nn.functional.normalize(torch.logspace(0, -6, 16), dim=0)
-    actual = orthogonalize((u * values @ v).to(dtype)).float()
+    actual = orthogonalize([(u * values @ v).to(dtype)])[0].float()
     for _ in range(5):
         values = 3.4445 * values - 4.775 * values**3 + 2.0315 * values**5
     torch.testing.assert_close(actual, u * values @ v, atol=tolerance, rtol=0)

@@ -2,7 +2,7 @@
 
 from components.data.media.video_writer import write_video
 from tests.support.tiny.recordings import animal, floor, walk
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 
 NAMES = ("body", "tail")

@@ -19,9 +19,9 @@ from registry.contract import Landmarks, Outputs
 from tests.support.browser import opened
 from tests.support.tiny.colour_animals import make_model
 from tests.support.tiny.recordings import animal, floor, walk
-from zoo.annotate import PAGE, AnnotationSession
 from zoo.annotate.feature_matching import VIEWS, match_keypoints
 from zoo.annotate.frame_selection import find_blank_frames, select_frames
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.annotate.suggestions import load_pretrained_features
 from zoo.cli import main
 from zoo.cli.web_server import create_server

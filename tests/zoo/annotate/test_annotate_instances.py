@@ -18,8 +18,8 @@ from tests.support.browser import opened
 from tests.support.tiny import groups
 from tests.support.tiny.colour_animals import make_model
 from tests.support.tiny.groups import HEIGHT, LABELS, NAMES, WIDTH, poses
-from zoo.annotate import PAGE, AnnotationSession
 from zoo.annotate.instances import track_instances
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.labels.label_table import labelled_instances, open_labelled

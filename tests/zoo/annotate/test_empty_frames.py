@@ -11,7 +11,7 @@ from components.data.store.reader import FrameStore
 from tests.support.browser import opened
 from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk
-from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli import main, web_server
 from zoo.fewshot.labels.empty_frames import read_empty
 

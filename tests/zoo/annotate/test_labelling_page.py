@@ -22,7 +22,7 @@ from tests.support.browser import opened
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk, truth
 from tests.support.zoo_packages import loadable_package
-from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.labels.label_table import open_labelled

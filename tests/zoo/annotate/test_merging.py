@@ -11,8 +11,8 @@ from components.data.formats.detect_format import read_labels
 from tests.support.browser import opened
 from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES, prepare_walk
-from zoo.annotate import PAGE, AnnotationSession
 from zoo.annotate.merging import merge_edit
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli.web_server import create_server
 
 GONE = (np.nan, np.nan)

@@ -11,7 +11,7 @@ from tests.support.packages import package_files
 from tests.support.paths import ROOT
 from tests.support.zoo_packages import evaluation
 from zoo.catalog import index
-from zoo.catalog.method import KINDS
+from zoo.catalog.entry import KINDS
 from zoo.catalog.scores import join_benchmarks
 from zoo.cli import main
 from zoo.errors import IntegrityError

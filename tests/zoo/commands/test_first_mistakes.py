@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.readers.walking_mouse import POINTS, write_frames, write_table
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 
 PREPARE = ["prepare", "video", "frames", "--out", "data/mouse", "--workers", "0"]

@@ -5,7 +5,7 @@ import torch
 
 from components.datasets.puppets import Puppets
 from tests.support.tiny.rodent_model import load_without_detector
-from zoo.fewshot.training.batch_norm import correct_batch_norm
+from zoo.fewshot.training.assembly import correct_batch_norm
 
 
 @pytest.fixture

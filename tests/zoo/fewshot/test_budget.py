@@ -13,7 +13,7 @@ from registry.errors import ConfigError
 from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import annotated, prepare_walk
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.distillation import students
 from zoo.fewshot.evaluation.advice import limiting_factor, share_with_twice_the_labels

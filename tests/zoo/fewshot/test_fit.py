@@ -17,8 +17,8 @@ from components.data.store.reader import FrameStore
 from components.losses.annotated import Annotated
 from components.ops.stats.calibration import TOLERANCE
 from registry.build import build, build_model
-from registry.config.files import locate_config
 from registry.config.loader import load_config
+from registry.config.locations import locate_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io import checkpoint
@@ -28,7 +28,7 @@ from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.recordings import floor
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk, truth
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.distillation import students
 from zoo.evaluation.label_free_scores import score_without_labels

@@ -12,7 +12,6 @@ from torch.nn import functional as F
 import zoo
 from components.data.formats.detect_format import read_labels
 from components.data.motion.keyframe_choice import select_around
-from components.data.motion.keypoint_propagation import propagate_keypoints
 from components.data.motion.point_tracker import GRID_SIZE, Transition, estimate_transition
 from components.data.store.reader import FrameStore
 from components.ops.grid import plane
@@ -20,12 +19,12 @@ from registry.errors import ConfigError
 from registry.runtime.precision import PrecisionPlan
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk, truth
-from zoo.annotate import AnnotationSession
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import settings
 from zoo.fewshot.labels.label_table import from_normalized, open_labelled, write_labels
 from zoo.fewshot.labels.next_frame import least_confident
-from zoo.fewshot.labels.propagation import choose_rotation, open_propagated
+from zoo.fewshot.labels.propagation import choose_rotation, open_propagated, propagate_keypoints
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.training.warm_start import learned_frames
 from zoo.models.runs import describe_fit, training_seconds

@@ -5,7 +5,7 @@ from operator import getitem
 
 import pytest
 
-from registry.config.files import locate_config
+from registry.config.locations import locate_config
 from registry.errors import ConfigError
 from tests.support.cases import for_each
 from zoo.cli import main

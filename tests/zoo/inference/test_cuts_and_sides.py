@@ -11,8 +11,8 @@ from registry.instances import Identities, Instances
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predictor
 from zoo.inference.chain.cuts import MAX_TRACKS, split_shots, track_shots
-from zoo.inference.chain.fusion import fuse_points
 from zoo.inference.chain.left_right import choose_sides
+from zoo.inference.chain.temporal_decoding import fuse_points
 from zoo.inference.people import PERSON
 from zoo.recordings.frame import Frame
 from zoo.recordings.recording import VideoRecording

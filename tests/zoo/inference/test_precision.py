@@ -13,7 +13,7 @@ from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
 from components.encoders.light_unet import LightUNet
 from components.encoders.pretrained_unet import PretrainedUNet
-from components.ops.image.probe_image import make_probe_image
+from components.layers.pretrained.low_precision import make_probe_image
 from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.precision import choose_precision, describe_precisions
 from tests.support.tiny.rodent_model import load_without_detector

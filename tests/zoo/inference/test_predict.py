@@ -28,7 +28,7 @@ from zoo.inference import predict as predict_module
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.inference.predict import predict_to_files
 from zoo.recordings.prepared import assign_individuals
-from zoo.results.overlays import draw_tracks, marker_reference_size
+from zoo.results.result_files import draw_tracks, marker_reference_size
 
 LENGTH, SIDE = 40, 32
 

@@ -15,7 +15,8 @@ from tests.support.zoo_packages import config, evaluation, loadable_package
 from zoo.catalog.index import all_entries
 from zoo.cli.app import _parsed
 from zoo.errors import IntegrityError, PublishRefusedError
-from zoo.models.publishing import model_card
+from zoo.models.publishing.model_card.card import get_repo_id, render_card
+from zoo.package.card_edits import get_user_notes
 
 NASTY = [
     "a: b",
@@ -48,7 +49,7 @@ NASTY = [
 
 def render(cfg=None, table=None, **options):
     options = {"license": "apache-2.0", **options}
-    return model_card.render_card(cfg or config(), table or evaluation({}), **options)
+    return render_card(cfg or config(), table or evaluation({}), **options)
 
 
 def front(text):
@@ -163,7 +164,7 @@ def test_no_string_gets_out_of_its_place(nasty):
     assert (read.dataset_type, read.dataset_name, read.dataset_split) == (nasty,) * 3
     assert (read.metric_type, read.metric_value) == (nasty, 3.45)
     assert read.metric_args["definition"] == nasty
-    assert model_card.get_user_notes(text) == ""
+    assert get_user_notes(text) == ""
 
     def skeleton(text):  # what can start a heading, a list, a fence, a table; and the markers
         starts = [re.match(r"(#+ |- |```|\| |<|>|---|!\[)?", line)[0] for line in text.split("\n")]
@@ -249,13 +250,13 @@ def test_without_results_the_card_says_so():
 def test_notes_survive():
     notes = "Kept.\n\n## Mine\n\n---\n\nlicense: mit\n\n```python\nx\n```\n\n<!-- note -->"
     text = render(notes=notes)
-    assert model_card.get_user_notes(text) == notes
-    again = render(table=evaluation({"value": 1.5}), notes=model_card.get_user_notes(text))
-    assert model_card.get_user_notes(again) == notes
+    assert get_user_notes(text) == notes
+    again = render(table=evaluation({"value": 1.5}), notes=get_user_notes(text))
+    assert get_user_notes(again) == notes
     assert ModelCard(again).data.license == "apache-2.0"
-    assert model_card.get_user_notes(text.replace("\n", "\r\n")) == notes
-    assert model_card.get_user_notes("# A card of somebody else") == ""
-    assert model_card.get_user_notes(render()) == ""
+    assert get_user_notes(text.replace("\n", "\r\n")) == notes
+    assert get_user_notes("# A card of somebody else") == ""
+    assert get_user_notes(render()) == ""
 
 
 @pytest.mark.parametrize(
@@ -269,7 +270,7 @@ def test_notes_survive():
 )
 def test_notes_are_never_lost_to_a_broken_marker(text):
     with pytest.raises(PublishRefusedError, match="the notes must be between"):
-        model_card.get_user_notes(text)
+        get_user_notes(text)
 
 
 def test_notes_cannot_hold_a_marker():
@@ -312,10 +313,10 @@ def test_each_task_has_its_tag_and_its_call(task, tag, call):
     compile(code, "card", "exec")
     assert 'zoo.load("hf:lab/tiny")' in code
     assert call in code
-    assert model_card.get_repo_id(text) == "lab/tiny"
+    assert get_repo_id(text) == "lab/tiny"
     here = render(config(task=task))  # a name that no index has would not load
     assert 'zoo.load("dir:.")  # the folder of this card; or its path\n' in here
-    assert model_card.get_repo_id(here) is None
+    assert get_repo_id(here) is None
 
 
 @pytest.mark.slow
@@ -356,7 +357,7 @@ def test_a_model_that_was_trained_on_crops_asks_for_them():
     assert "1.5 times as wide as the subject is long" in usage
     options = _parsed(shlex.split(re.search(r"```bash\n(.*?)```", usage, re.DOTALL)[1])[1:])
     assert (options["ref"], options["crop"]) == ("hf:lab/tiny", True)
-    assert model_card.get_repo_id(text) == "lab/tiny"
+    assert get_repo_id(text) == "lab/tiny"
     for whole_frames in (config(), config(usual=statistics | {"room": None})):
         assert "--crop" not in render(whole_frames)
 

@@ -15,7 +15,7 @@ import registry
 import zoo
 from components.data.generated.face_drawing import FACE_POINTS, draw_face
 from components.data.media.video import VideoReader
-from components.ops.image.borders import inner_box
+from components.rendering.portrait.head_warping import inner_box
 from registry.contract import Landmarks
 from zoo.catalog.entry import Entry
 from zoo.cli import main

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from zoo.results.overlays import draw_tracks
+from zoo.results.result_files import draw_tracks
 from zoo.results.tracks import Tracks
 
 

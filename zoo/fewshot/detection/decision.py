@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from itertools import groupby
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,8 +15,10 @@ from torch import nn
 from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
+from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError, format_error
 from registry.io import checkpoint
+from registry.protocols import InstanceDetector
 from registry.runtime import shell
 from registry.runtime.progress import log_to, write_line
 from registry.thresholds import THRESHOLDS_KEY
@@ -30,10 +33,10 @@ from zoo.fewshot.detection.frames import (
     collect_frames,
     crops_around,
     crops_on_trunks,
+    iter_whole_frames,
     window_crops,
 )
 from zoo.fewshot.detection.held_out import held_out_boxes
-from zoo.fewshot.detection.presence import choose_thresholds, collect_empty_images
 from zoo.fewshot.detection.trial import crops_are_better
 from zoo.fewshot.labels.label_table import LABELS_FILE
 from zoo.fewshot.planning.config_options import (
@@ -44,6 +47,7 @@ from zoo.fewshot.planning.config_options import (
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
 from zoo.training.part_training import Weights, discard_checkpoint
+from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
 NUM_UNLABELLED_FRAMES = 200
@@ -52,6 +56,10 @@ MIN_SHARE_FOR_TRIAL = 0.3  # a smaller animal has too few pixels in a whole fram
 TRIAL_SHARE = 0.4  # of the detector's steps, for each training of that trial
 MIN_MOTION = 0.2  # standard deviation of an animal's place in its frames, in sides of its crop
 MAX_ASPECT = 1.25  # of frames that may be squeezed into a square
+MAX_EMPTY_FRAMES, MAX_RECORDINGS, NUM_CALIBRATION_FRAMES = 40, 8, 24
+FAINT_SCORE = 0.03  # of a detection that still tells where to take a wider view
+# Of ``min_mean_score``, for a pose in such a view: if an empty arena is known, and if none is.
+FALLBACK_RATIO, UNCONDITIONAL_RATIO = 0.8, 0.01
 
 
 class TrainedDetector(NamedTuple):
@@ -279,3 +287,43 @@ def _is_complete(root: Path) -> bool:
     except (OSError, ValueError):
         return False
     return True
+
+
+def collect_empty_images(store: FrameStore, frames: Frames, targets: Targets) -> list[Array]:
+    """Return the frames that are marked as empty, and the arenas of fixed cameras without animals.
+
+    Raises:
+        RecordingError: the whole frames cannot be read.
+    """
+    marked = [key for key, frame in frames.items() if frame.is_empty]
+    selected = {marked[i]: frames[marked[i]] for i in evenly_spaced(len(marked), MAX_EMPTY_FRAMES)}
+    images = [image for _, image in iter_whole_frames(store, selected)]
+    complete = (key for key, (_, ignored) in targets.items() if not len(ignored))
+    recordings = [list(keys) for _, keys in groupby(complete, key=lambda key: key.recording)]
+    for keys in (recordings[i] for i in evenly_spaced(len(recordings), MAX_RECORDINGS)):
+        selected = {keys[i]: frames[keys[i]] for i in evenly_spaced(len(keys), MAX_FRAMES)}
+        whole = [(image, targets[key][0]) for key, image in iter_whole_frames(store, selected)]
+        if (arena := erase_animals(whole)) is not None:
+            images.append(arena)
+    return images
+
+
+def choose_thresholds(
+    detector: InstanceDetector,
+    store: FrameStore,
+    frames: Frames,
+    empty: Sequence[Array],
+    is_single: bool,
+) -> dict[str, float]:
+    """Return the ``predict_thresholds`` by which the model decides that an animal is present."""
+    thresholds = {}
+    if empty:
+        keys = [key for key, frame in frames.items() if frame.labels]
+        keys = [keys[i] for i in evenly_spaced(len(keys), NUM_CALIBRATION_FRAMES)]
+        images = (image for _, image in iter_whole_frames(store, {k: frames[k] for k in keys}))
+        scores = best_scores(detector, images), best_scores(detector, empty)
+        thresholds["min_presence"] = calibrate_presence(*scores)
+    if is_single and not any(frame.is_empty for frame in frames.values()):
+        thresholds["fallback_score_ratio"] = FALLBACK_RATIO if empty else UNCONDITIONAL_RATIO
+        thresholds["min_expected_score"] = FAINT_SCORE
+    return thresholds

@@ -16,7 +16,7 @@ from registry.build import build, build_model
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.runtime.device import select_device, synchronize
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.runtime.precision import convert_network, select_precision
 from registry.training.optim.optimizer import build_optimizer
 from registry.training.step import TrainModule, build_optim_wrapper, run_train_step

@@ -7,14 +7,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
 from torch import Tensor, nn
+from torch.optim.swa_utils import update_bn
 
 from components.ops.flips import flip_order
 from components.ops.stats.calibration import UNCALIBRATED
+from components.pipelines.detector import Detector
 from registry.build import build
 from registry.config.loader import load_config
 from registry.contract import Landmarks, need
@@ -23,7 +25,7 @@ from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
 from registry.io.locks import exclusive_lock
 from registry.runtime.device import select_device
-from registry.runtime.memory_format import to_channels_last
+from registry.runtime.modules import to_channels_last
 from registry.runtime.progress import track_progress
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.work_dir import load_pipeline
@@ -33,7 +35,6 @@ from zoo.fewshot.labels.label_table import normalize
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
-from zoo.fewshot.training.batch_norm import correct_batch_norm
 from zoo.fewshot.training.head_training import (
     HEAD_FILE,
     build_feature_encoder,
@@ -44,6 +45,8 @@ from zoo.training.assembly import assemble_run
 
 NUM_BATCH_NORM_FRAMES = 24
 FIRST_FEATURE_WEIGHT, FIRST_MODEL_LOCK = 0.75, ".first_model.claim"
+# Smaller gains on the training frames do not carry over to other recordings.
+MAX_ERROR_RATIO = 0.5
 
 
 @dataclass(frozen=True)
@@ -225,3 +228,33 @@ def _labelled_batch(plan: Runs) -> tuple[torch.Tensor, torch.Tensor]:
     sample = plan.final.labels.select(evenly_spaced(len(plan.final.labels), NUM_BATCH_NORM_FRAMES))
     images = to_batch([plan.store.image(*frame) for frame in sample.row_places])
     return images.cpu(), torch.from_numpy(normalize(plan.store, sample))
+
+
+@torch.no_grad()
+def correct_batch_norm(model: Detector, images: Tensor, labels: Tensor) -> bool:
+    """Measure the encoder's statistics on labelled frames; keep them if that halves the error.
+
+    Training warps every image, which blurs it. Where a subject is a few pixels wide on a plain
+    ground, the statistics of such images can be so far off that its own labels are missed.
+
+    Args:
+        model: in evaluation mode; it is changed in place.
+        images: (F, 3, S, S) in [0, 1], without augmentation.
+        labels: (F, K, 2) in [-1, 1], NaN where a keypoint is missing.
+
+    Returns:
+        Whether the new statistics were kept.
+    """
+
+    def error() -> float:
+        landmarks = model.predict(images).landmarks
+        assert landmarks is not None
+        return float((landmarks.xy - labels).norm(dim=-1).nanmean())
+
+    encoder = cast(nn.Module, model.encoder)
+    before, state = error(), copy.deepcopy(encoder.state_dict())
+    update_bn([images], encoder)
+    if error() < MAX_ERROR_RATIO * before:
+        return True
+    encoder.load_state_dict(state)
+    return False

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 from zoo.hub import cache, upload
 from zoo.hub.lookup import complete_repo_id
 from zoo.hub.upload import PushResult
-from zoo.models import installed
 from zoo.models.info import ModelInfo, info
+from zoo.models.installed import installer, matching
 from zoo.package.reader import is_run, open_package
 from zoo.package.schema import to_entry_name
 
@@ -130,7 +130,7 @@ def _find_license(model: Any, text: str | None) -> dict[str, str | None]:
         "The card calls the licence of these weights unknown. To let others use them, name one, "
         "such as license='apache-2.0'."
     )
-    return {"license": installed.UNKNOWN_LICENSE}
+    return {"license": installer.UNKNOWN_LICENSE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +188,7 @@ def publish_run(
         )
         details = info(folder)
         if entry_name is not None:
-            root = installed.install(open_package(folder), entry_name, origin, dry_run=dry_run)
+            root = installer.install(open_package(folder), entry_name, origin, dry_run=dry_run)
             folder = folder if dest else root
     pushed = None
     if repo_id is not None and dry_run:
@@ -204,7 +204,7 @@ def _find_entry_name(work_dir: Path, install: str | bool, origin: str) -> str:
 
     cfg = load_config(work_dir / "config.json")
     if not isinstance(install, str):
-        install = installed.find_entry_for_run(cfg, work_dir).name
-    entry = installed.find_installable_entry(install)
-    installed.check_config(cfg, entry, origin)
+        install = matching.find_entry_for_run(cfg, work_dir).name
+    entry = installer.find_installable_entry(install)
+    matching.check_config(cfg, entry, origin)
     return entry.name

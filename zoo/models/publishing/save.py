@@ -18,8 +18,7 @@ from registry.build import is_component
 from registry.data.out_of_distribution import OodDetector
 from registry.io.start_weights import are_equal
 from registry.protocols import Pipeline
-from registry.runtime.memory_format import to_channels_last
-from registry.runtime.modules import unwrap_model
+from registry.runtime.modules import to_channels_last, unwrap_model
 from registry.typecheck import to_plain
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
@@ -34,13 +33,13 @@ from zoo.models.metadata import (
 )
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
-from zoo.models.publishing import model_card
 from zoo.models.publishing.backbones import find_references
+from zoo.models.publishing.model_card.card import render_card
 from zoo.models.publishing.origin import inherit_history
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
-from zoo.package.card_edits import keep_custom_keys
+from zoo.package.card_edits import get_user_notes, keep_custom_keys
 from zoo.package.golden_outputs import TOLERANCE, compare_golden, compute_golden, read_golden
 from zoo.package.safetensors_io import to_bytes
 
@@ -156,7 +155,7 @@ def save(
         config["usual"] = asdict(ood_detector)
     evaluation = history.evaluation if evaluation is None else to_plain(list(evaluation))
     images = history.images if images is None else images
-    notes = notes or model_card.get_user_notes(_read_card(dest)) or history.notes
+    notes = notes or get_user_notes(_read_card(dest)) or history.notes
     files = _document_files(config, evaluation, images, dest, license, notes, repo_id)
     metadata = {"config_sha256": hashlib.sha256(files["config.json"]).hexdigest()}
     files["model.safetensors"] = to_bytes(stored, metadata)
@@ -212,7 +211,7 @@ def _document_files(
     }
     schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{config['name']}'")
     assets = {f"assets/{file}": data for file, data in images.items()}
-    card = model_card.render_card(
+    card = render_card(
         config,
         evaluation_json,
         license=license,

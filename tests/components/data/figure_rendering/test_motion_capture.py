@@ -11,11 +11,10 @@ from scipy.spatial.transform import Rotation
 
 from components.data.figure_rendering.bvh import read_bvh
 from components.data.figure_rendering.motion_capture import read_pose_files
-from components.data.figure_rendering.pose_sheet import COLOURS, SIDE
 from components.data.figure_rendering.posing import forward_kinematics
 from components.data.figure_rendering.skeleton import SHIPPED, read_skeleton
 from components.data.media.images import read_image
-from components.datasets.figures import Figures
+from components.datasets.figures import COLOURS, SIDE, Figures
 from registry import load_config
 from registry.errors import ConfigError
 from registry.training.precompute import prepare_training_data

@@ -171,7 +171,7 @@ def test_what_is_written_keeps_its_rate_and_the_shape_of_its_pixels(tmp_path):
 
 @pytest.mark.slow
 def test_pyav_is_not_loaded_before_a_video_is_opened():
-    code = "import sys, components.data.media.downscale, components.data.media.video_writer\n"
+    code = "import sys, components.data.media.resize, components.data.media.video_writer\n"
     code += "assert 'av' not in sys.modules"
     subprocess.run(
         [sys.executable, "-c", code], env={**os.environ, "PYTHONPATH": str(ROOT)}, check=True

@@ -4,7 +4,6 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.motion.keypoint_propagation import propagate_keypoints
 from components.data.motion.pair_tracking import Peaks, count_meetings, track_pair
 from components.data.motion.track_discovery import discover_tracks
 from components.diagnostics.exchanges import choose_span, find_exchanges
@@ -18,6 +17,7 @@ from tests.support.tiny.walker import (
     draw_masks,
     walk,
 )
+from zoo.fewshot.labels.propagation import propagate_keypoints
 
 ALONG_X = np.array([1.0, 0.0])
 

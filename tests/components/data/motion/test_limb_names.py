@@ -2,7 +2,7 @@
 
 import torch
 
-from components.data.motion.limb_names import find_misnamed
+from components.data.motion.crossings import find_misnamed
 
 LENGTH, STRIDE = 96, 16
 

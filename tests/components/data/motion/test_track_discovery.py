@@ -4,10 +4,10 @@ import numpy as np
 import pytest
 import torch
 
+from components.data.keyframe_tracks import find_skeleton
 from components.data.motion.articulation import weigh_articulation
 from components.data.motion.point_tracker import GRID_SIZE, Transition
 from components.data.motion.track_discovery import discover_tracks
-from components.ops.stats.skeleton import find_skeleton
 from tests.support.tiny import biped
 
 TIMES = range(12)

@@ -13,7 +13,7 @@ from components.readers.coco import COCO
 from components.readers.video import Video
 from tests.support.browser import opened
 from tests.support.readers.walking_mouse import NAMES, POINTS, write_coco, write_frames
-from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli.web_server import create_server
 from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions, assign_folds
 from zoo.fewshot.evaluation.report import summarize

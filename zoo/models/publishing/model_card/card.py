@@ -30,7 +30,6 @@ from zoo.models.publishing.model_card.markdown import (
 from zoo.models.publishing.model_card.results import render_results
 from zoo.models.publishing.model_card.usage import render_usage
 from zoo.package.card_edits import NOTES_BEGIN, NOTES_END
-from zoo.package.card_edits import get_user_notes as get_user_notes
 from zoo.package.schema import check_evaluation, check_license
 
 CREDIT_KEYS = ("paper", "data_licence")
