@@ -10,10 +10,14 @@ from typing import get_args
 import numpy as np
 
 from components.data.formats.detect_format import read_poses
-from components.data.formats.infer_limbs import infer_limbs
 from components.data.formats.labels import Labels, keypoint_indices
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
-from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
+from components.data.formats.skeleton_file import (
+    SKELETON_FILE,
+    infer_limbs,
+    named_edges,
+    read_skeleton,
+)
 from components.data.poses.naming import KeypointOrder, name_keypoints
 from components.data.poses.placement import Placement, RandomBox
 from components.data.poses.reframing import measure_geometry

@@ -48,7 +48,6 @@ class Regions(nn.Module):
     Source: none
     """
 
-    _spill = SPILL_WEIGHT
     reads = ("landmarks.cov", "source_landmarks", "batch.extra.cutouts")
 
     def __init__(

@@ -71,7 +71,7 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
     """
     import huggingface_hub as hub
 
-    from registry.io.hub_retries import with_reconnects
+    from registry.io.hub_retries import with_reconnects, with_retries
 
     try:
         cached = hub.try_to_load_from_cache(repo_id, filename, revision=revision)
@@ -82,7 +82,7 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
         get_metadata = partial(hub.get_hf_file_metadata, url)
         size = with_reconnects(lambda: call_with_timeout(get_metadata)).size or 0
         write_line(f"downloading {filename} of {repo_id} ({size / 1e6:.0f} MB), once")
-        return Path(hub.hf_hub_download(repo_id, filename, revision=revision))
+        return Path(with_retries(lambda: hub.hf_hub_download(repo_id, filename, revision=revision)))
     except MemoryError:
         raise
     except Exception as error:  # of the client's HTTP library, its offline mode, or the disk

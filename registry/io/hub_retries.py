@@ -1,6 +1,6 @@
 """Repeat those calls of ``huggingface_hub`` that it does not repeat itself.
 
-The client retries the download of a file, which is therefore left to it. It does not retry the
+The client resumes the download of a file, but gives up at a server error. It does not retry the
 requests that describe, create or tag a repository, nor a commit. Its ``retry_on_errors`` for the
 size of a file waits minutes for a host that does not answer.
 """
@@ -21,7 +21,7 @@ from huggingface_hub.utils import get_session, parse_ratelimit_headers  # type: 
 log = logging.getLogger("keypoint_zoo")
 T = TypeVar("T")
 
-# The statuses that the client retries in its own downloads, and its waits in seconds.
+# The statuses that the client takes for transient, and its waits in seconds.
 TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
 BACKOFF_S = (1, 2, 4, 8, 8)
 RECONNECT_S = (1, 2)  # few, since a machine without a network waits them out too

@@ -29,6 +29,7 @@ class RunRecord:
     Attributes:
         release: the one that began it; None if that is unknown.
         config: the name of its config; None if it was given as resolved values.
+        options: the keys that its commands have set.
         inferred: what was worked out for that; see :mod:`registry.composition.inferences`.
         finders: the subject finders that have cropped its training frames.
         mask_supervision: the labels, or the models trained on labels, that these have used.
@@ -39,6 +40,7 @@ class RunRecord:
 
     release: str | None = RELEASE
     config: str | None = None
+    options: Sequence[str] = ()
     inferred: Sequence[Mapping[str, Any]] = ()
     finders: Sequence[str] = ()
     mask_supervision: Sequence[str] = ()
@@ -78,10 +80,9 @@ def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:
     return RunRecord(**values)
 
 
-def read_config_name(folder: Path) -> str | None:
-    """Return `RunRecord.config` of the run in a folder, without loading its checkpoint."""
-    text = _read_own_file(folder / RECORD_FILE)
-    return None if text is None else read_run_record({RECORD_KEY: text}, folder).config
+def read_record_file(folder: Path) -> RunRecord:
+    """Return the record of the run in a folder without loading its checkpoint; empty if none."""
+    return read_run_record({RECORD_KEY: _read_own_file(folder / RECORD_FILE) or "{}"}, folder)
 
 
 def _read_own_file(file: Path) -> str | None:

@@ -24,10 +24,12 @@ def migrate_fit_settings(stored: Mapping[str, Any]) -> dict[str, Any]:
 def migrate_sweep_plan(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ``plan.json`` of a run of ``compare`` in today's form.
 
-    Before 0.9.0, ``--minutes`` decided the length of every run, so no key counts as ``given``.
+    Before 0.9.0, ``--minutes`` decided the length of every run, so no key counts as ``given``. A
+    plan without ``paces`` measured that time in another way, which None stands for.
     """
     return {
         "given": [],
+        "paces": None,
         **stored,
         "config": migrate_config(stored["config"], stored.get("release")),
     }

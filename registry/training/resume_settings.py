@@ -6,8 +6,9 @@ since. So only what the user asks for anew is taken from the command.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -27,7 +28,7 @@ from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.options import expand_key
 from registry.errors import ConfigError
 from registry.findings import Finding
-from registry.io.run_record import read_config_name
+from registry.io.run_record import read_record_file
 from registry.runtime.distributed import log_rank_zero
 from registry.training.initial_weights import CREDITS_KEY
 from registry.training.work_dir import find_resume_checkpoint
@@ -56,18 +57,27 @@ def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -
     if checkpoint is None or record is None:
         return cfg
     file = checkpoint.with_name("config.json")
-    is_same_config = read_config_name(file.parent) in (None, record.file.stem, record.file.name)
-    shipped = _find_shipped_base(record.file)
+    run, shipped = read_record_file(file.parent), _find_shipped_base(record.file)
+    is_same_config = run.config in (None, record.file.stem, record.file.name)
     if not (shipped and is_same_config and file.is_file()):
         return cfg
     stored = load_config(file)
-    unchanged = _load_unchanged(shipped, record, stored)
-    if unchanged is None or stored["model"]["type"] != cfg["model"]["type"]:
+    if stored["model"]["type"] != cfg["model"]["type"]:
         return cfg
-    resumed = merge_changes(unchanged, cfg, stored)
-    if differences := _describe_differences(resumed, cfg):
-        message = "this run keeps the settings in {file}: {differences}"
-        log_rank_zero(Finding("run_settings", message, "note", file=file, differences=differences))
+    try:
+        asked = _with_earlier_options(cfg, record, shipped, _get_values(stored, run.options))
+        # What the command would give if it asked for nothing new. So an option counts as a change
+        # only if its value differs from the run's, and then with all that follows from it.
+        unchanged = load_config(shipped, _get_values(stored, record.options))
+    except ConfigError:  # such as for a variable that only the user's file has
+        return cfg
+    resumed = merge_changes(unchanged, asked, stored)
+    for code, message, other in (
+        ("run_settings", "this run keeps the settings in {file}: {differences}", cfg),
+        ("changed_settings", "this command changes the settings in {file}: {differences}", stored),
+    ):
+        if differences := _describe_differences(resumed, other):
+            log_rank_zero(Finding(code, message, "note", file=file, differences=differences))
     return LoadedConfig(resumed, replace(record, variables=copy_variables(resumed)))
 
 
@@ -77,29 +87,32 @@ def _find_shipped_base(file: Path) -> Path | None:
     return next((f for f in files if f.resolve().parent == SHIPPED_CONFIG_DIR.resolve()), None)
 
 
-def _load_unchanged(shipped: Path, record: LoadRecord, stored: Config) -> Config | None:
-    """Return what the command would give if it asked for nothing new; None if that is unknown.
-
-    That is its shipped config, with the run's own value for each of its options. So an option
-    counts as a change only if its value differs, and then with all that follows from it.
-    """
-    try:
-        values = {key: get_node(stored, expand_key(stored, key), _ABSENT) for key in record.options}
-        return load_config(shipped, {k: v for k, v in values.items() if v is not _ABSENT})
-    except ConfigError:  # such as for a variable that only the user's file has
-        return None
+def _get_values(cfg: Config, keys: Iterable[str]) -> dict[str, Any]:
+    """Return the values that a config has for the keys of options, where it has any."""
+    values = {key: get_node(cfg, expand_key(cfg, key), _ABSENT) for key in keys}
+    return {key: value for key, value in values.items() if value is not _ABSENT}
 
 
-def _describe_differences(resumed: Config, asked: Config) -> str:
-    """Return the settings in which a run differs from a command, with both values."""
+def _with_earlier_options(
+    cfg: Config, record: LoadRecord, shipped: Path, earlier: Config
+) -> Config:
+    """Return a user's config with the options of earlier commands, which overrule its file."""
+    if shipped.resolve() == record.file.resolve() or earlier.keys() <= record.options.keys():
+        return cfg
+    load = partial(load_config, record.file, data=record.data)
+    return merge_changes(load(record.options), cfg, load({**earlier, **record.options}))
+
+
+def _describe_differences(resumed: Config, other: Config) -> str:
+    """Return the settings in which a run differs from another config, with both values."""
     ours, theirs = (
         dict(flatten({key: value for key, value in cfg.items() if key not in NO_SETTINGS}))
-        for cfg in (resumed, asked)
+        for cfg in (resumed, other)
     )
-    texts = [
-        f"{key} is {ours.get(key, 'unset')}, not {theirs.get(key, 'unset')}"
-        for key in sorted(ours | theirs, key=lambda key: key.count("."))
-        if ours.get(key) != theirs.get(key)
-    ]
+    texts: dict[tuple[str, str], str] = {}  # of a variable and its uses, only the first is named
+    for key in sorted(ours | theirs, key=lambda key: key.count(".")):
+        if ours.get(key) != theirs.get(key):
+            values = f"{ours.get(key, 'unset')}, not {theirs.get(key, 'unset')}"
+            texts.setdefault((key.rpartition(".")[2], values), f"{key} is {values}")
     more = [f"and {len(texts) - MAX_NAMED} more"] if len(texts) > MAX_NAMED else []
-    return "; ".join(texts[:MAX_NAMED] + more)
+    return "; ".join([*texts.values()][:MAX_NAMED] + more)

@@ -15,7 +15,7 @@ from mmengine.hooks import Hook
 
 from registry.build import build
 from registry.config.files import is_resolved
-from registry.config.loaded import describe_ignored_variables, source_file
+from registry.config.loaded import describe_ignored_variables, get_load_record, source_file
 from registry.config.loader import load_config
 from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.runner_keys import check_runner_keys
@@ -235,6 +235,8 @@ def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     stage.datasets = None  # so that they are freed with the job
     if resume is None:
         job.record.config = stage.name
+    if loaded := get_load_record(stage.cfg):
+        job.record.options = sorted({*job.record.options, *loaded.options})
     job.warnings = list(map(str, stage.warnings))
     stage.messages += [as_finding(note, "trial_step") for note in stage.warnings]
     differences = find_differences(job.framing, job.datasets)

@@ -133,9 +133,8 @@ PACKAGES = ("registry", "components", "zoo", "tools")
 def imported(tree, name, files):
     """Return our files that a file imports: also in a function, for type checkers or by a string.
 
-    A formatted string stands for every module that begins as it does. The tables of old names are
-    data, so their lookups do not count. Strings count only in ``zoo``, since it is the registry's
-    job to import components by their names.
+    A formatted string stands for every module that begins as it does. Strings count only in
+    ``zoo``, since it is the registry's job to import components by their names.
     """
     found = set()
     for node in ast.walk(tree):

@@ -123,10 +123,6 @@ def check_all(pipeline, losses, batch):
     check_outputs(pipeline, losses, Outputs())
 
 
-class Nothing:
-    fills = frozenset()
-
-
 @for_each("name", [n for n in NAMES if n.startswith("losses/")])
 def test_every_field_a_loss_reads_must_be_filled(name):
     """Without any one of them it is refused; with all of them it is not."""

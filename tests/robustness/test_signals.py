@@ -147,6 +147,15 @@ def test_sigterm_is_one_line_and_status_143():
     assert (done.returncode, done.stdout, done.stderr) == (143, "", "stopped by SIGTERM\n")
 
 
+IN_THIRD_ITERATION = """
+    import registry.training.job
+    real = registry.training.job.Job.set_lr
+    def set_lr(self, optimizer, iteration):
+        real(self, optimizer, iteration)
+        for number in [{signals}] if iteration == 2 else []:
+            signal.raise_signal(number)
+    registry.training.job.Job.set_lr = set_lr
+    """
 TRAIN = {
     # a module of torch is imported
     "import": """
@@ -164,26 +173,9 @@ TRAIN = {
         import registry.data.loader
         registry.data.loader.LazyDatasets.__call__ = lambda *_: signal.raise_signal(signal.SIGINT)
         """,
-    # in the third iteration, twice: the run does not finish the iteration then
-    "twice": """
-        import registry.training.job
-        real = registry.training.job.Job.set_lr
-        def set_lr(self, optimizer, iteration):
-            real(self, optimizer, iteration)
-            if iteration == 2:
-                signal.raise_signal(signal.SIGINT)
-                signal.raise_signal(signal.SIGINT)
-        registry.training.job.Job.set_lr = set_lr
-        """,
-    "sigterm": """
-        import registry.training.job
-        real = registry.training.job.Job.set_lr
-        def set_lr(self, optimizer, iteration):
-            real(self, optimizer, iteration)
-            if iteration == 2:
-                signal.raise_signal(signal.SIGTERM)
-        registry.training.job.Job.set_lr = set_lr
-        """,
+    # twice, the run does not finish the iteration
+    "twice": IN_THIRD_ITERATION.format(signals="signal.SIGINT, signal.SIGINT"),
+    "sigterm": IN_THIRD_ITERATION.format(signals="signal.SIGTERM"),
     # as Slurm preempts a job: twice, and to the loader processes too, which must go on
     "preempted": """
         import multiprocessing, os, subprocess

@@ -135,6 +135,16 @@ def start_two_ranks(words: list, **variables: str) -> list:
     ]
 
 
+def await_success(ranks: list) -> None:
+    try:
+        for process in ranks:
+            _, said = process.communicate(timeout=300)
+            assert process.returncode == 0, said
+    finally:
+        for process in ranks:
+            process.kill()
+
+
 def on_terminal(words: list[str], columns: int = 80) -> tuple[int, str]:
     """Run a command whose output is a terminal of that width; return status and what it showed."""
     import fcntl  # not on Windows; callers are marked posix_only

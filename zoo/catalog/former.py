@@ -81,5 +81,5 @@ def describe_former(name: str) -> str:
         f"'{name}' was bundled up to {LAST_RELEASE}. Instead, use {MODELS[name]}. To take it from "
         "the history, run these in a clone of the library's repository: "
         f"`git archive -o {name}.tar {LAST_COMMIT} zoo/bundled/{name}` and "
-        f"`tar -xf {name}.tar --strip-components=2`. Then load it as dir:{name}."
+        f"`tar -xf {name}.tar --strip-components=2`. Then load that folder: dir:{name}."
     )

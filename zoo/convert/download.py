@@ -12,7 +12,7 @@ import re
 import socket
 import time
 import zlib
-from email.utils import mktime_tz, parsedate_tz
+from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
@@ -182,8 +182,10 @@ def _parse_retry_after(header: str) -> int:
     """Return the seconds that a header Retry-After asks for, as a number or a date; else 0."""
     if header.isdecimal():
         return int(header)
-    date = parsedate_tz(header)
-    return max(round(mktime_tz(date) - time.time()), 0) if date else 0
+    try:
+        return max(round(parsedate_to_datetime(header).timestamp() - time.time()), 0)
+    except (ValueError, OverflowError):
+        return 0
 
 
 def _receive(response: Any, file: Path, size: int, max_bytes: int) -> None:

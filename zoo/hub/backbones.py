@@ -11,7 +11,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 
-from registry.io.hub_retries import with_reconnects
+from registry.io.hub_retries import with_reconnects, with_retries
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, NotCachedError, ZooError
 from zoo.hub import cache, lookup
@@ -102,7 +102,7 @@ def _download(reference: BackboneReference, access: Access, needs: str, force: b
         translate_hub_errors(repo_id, commit, token, max_bytes=max(2 * MAX_RESPONSE_BYTES, size)),
         progress_bars(access.progress),
     ):
-        return Path(str(download()))
+        return Path(str(with_retries(download)))
 
 
 def _find_problem(file: Path, reference: BackboneReference) -> str | None:

@@ -241,7 +241,7 @@ def check_resumable(run: SweepRun) -> None:
         changed = "--minutes"
     if was_timed == (STEPS_KEY in run.given):
         changed = STEPS_KEY
-    if "paces" not in previous:
+    if previous["paces"] is None:
         changed = "version of keypoint-zoo"
     if changed:
         raise ConfigError(

@@ -25,6 +25,7 @@ from registry.evaluation.evaluator import evaluate
 from registry.evaluation.keypoint_names import pair_names, reorder
 from registry.io.external_weights import read_weights
 from registry.training.job import Job
+from tests.support.tiny.component_arguments import MASK_BLEND, RECONSTRUCTION
 
 NAN = float("nan")
 
@@ -645,27 +646,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
 # all of it
 
 CONFIG = dict(
-    model=dict(
-        type="pipelines/reconstruction",
-        encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
-        bottleneck=dict(type="bottlenecks/gaussian"),
-        rasterizer=dict(type="rasterizers/gaussian", image_size=32),
-        appearance_encoder=dict(
-            type="encoders/part_appearance",
-            num_landmarks=3,
-            features=8,
-            out_channels=5,
-            widths=(4,),
-        ),
-        decoder=dict(type="decoders/spade", num_landmarks=3, appearance_channels=5, width=2),
-        compositor=dict(
-            type="compositors/mask_blend",
-            num_landmarks=3,
-            stem_width=2,
-            mask_widths=(4, 4, 4),
-            background_widths=(4, 4, 4),
-        ),
-    ),
+    model=dict(RECONSTRUCTION, compositor=MASK_BLEND),
     data={
         split: dict(
             type="datasets/standin", image_size=32, num_keypoints=2, length=length, seed=length

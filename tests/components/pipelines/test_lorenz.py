@@ -329,17 +329,6 @@ def test_window_loss_by_hand():
 # views and colours
 
 
-def still(**changes):
-    base = dict(
-        type="warps/tps_gaussian",
-        rotation_sd=0.0,
-        scale_sd=0.0,
-        translation_sd=0.0,
-        warp_sd=(0.0, 0.0),
-    )
-    return {**base, **changes}
-
-
 def test_second_view_is_the_driving_image_sampled_where_its_grid_says():
     torch.manual_seed(0)
     image = torch.rand(2, 3, 12, 12)

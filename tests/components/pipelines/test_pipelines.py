@@ -13,6 +13,7 @@ import registry
 from registry import build
 from registry.contract import Batch, Landmarks, MissingFieldError
 from tests.support.runs import CONFIG
+from tests.support.tiny.component_arguments import APPEARANCE, MASK_BLEND, RECONSTRUCTION
 
 
 def tiny(**changes: object) -> torch.nn.Module:
@@ -114,10 +115,13 @@ def test_learns_two_images():
     image[1] = image[1].roll(8, dims=-1)
     batch = Batch(source=image.flip(0), driving=image, target=image)
     generator = pipeline.parameter_groups()["generator"]
-    adam = torch.optim.Adam(generator, lr=5e-3)
-    errors = []
-    for _ in range(60):
-        error = (pipeline(batch).render - image).square().mean()
+    assert_learns(pipeline, generator, batch, steps=60)
+
+
+def assert_learns(pipeline, parameters, batch, steps):
+    adam, errors = torch.optim.Adam(parameters, lr=5e-3), []
+    for _ in range(steps):
+        error = (pipeline(batch).render - batch.target).square().mean()
         adam.zero_grad()
         error.backward()
         adam.step()
@@ -131,26 +135,7 @@ def factorized(**changes: object) -> torch.nn.Module:
 
 
 FACTORIZED = dict(
-    type="pipelines/reconstruction",
-    encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
-    bottleneck=dict(type="bottlenecks/gaussian"),
-    rasterizer=dict(type="rasterizers/gaussian", image_size=32),
-    appearance_encoder=dict(
-        type="encoders/part_appearance",
-        num_landmarks=3,
-        features=8,
-        out_channels=5,
-        widths=(4,),
-        reduction="sum",
-    ),
-    decoder=dict(type="decoders/spade", num_landmarks=3, appearance_channels=5, width=2),
-    compositor=dict(
-        type="compositors/mask_blend",
-        num_landmarks=3,
-        stem_width=2,
-        mask_widths=(4, 4, 4),
-        background_widths=(4, 4, 4),
-    ),
+    RECONSTRUCTION, appearance_encoder=dict(APPEARANCE, reduction="sum"), compositor=MASK_BLEND
 )
 ADDED = dict(type="compositors/add", stem_width=2, background_widths=(4, 4, 4))
 
@@ -254,15 +239,7 @@ def test_factorized_learns_two_images():
     image[:, :, 8:20, 10:14] = torch.tensor([1.0, 0.0, 1.0])[:, None, None]
     image[1, :, 8:20] = image[1, :, 8:20].roll(8, dims=-1)
     batch = Batch(source=image.flip(0), driving=image, target=image)
-    adam = torch.optim.Adam(pipeline.parameters(), lr=5e-3)
-    errors = []
-    for _ in range(30):
-        error = (pipeline(batch).render - image).square().mean()
-        adam.zero_grad()
-        error.backward()
-        adam.step()
-        errors.append(error.item())
-    assert errors[-1] < errors[0] / 3
+    assert_learns(pipeline, pipeline.parameters(), batch, steps=30)
 
 
 def test_panel_shows_a_pose_image_and_layers_only_where_there_are_some():

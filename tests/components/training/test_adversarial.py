@@ -10,7 +10,7 @@ import torch
 from components.layers.image_pool import ImagePool
 from components.training.gan_single_backward import critic_scores, frozen_call
 from registry import ConfigError, build
-from registry.contract import Judgement
+from registry.contract import Batch, Judgement
 
 STEPS = 20
 
@@ -101,25 +101,22 @@ def test_frozen_call_reaches_the_input_and_not_the_weights():
     assert all(p.grad is None for p in critic.parameters())
 
 
-def test_reconstruction_leaves_an_apart_bottleneck_alone():
-    """KeypointGAN's regressor learns from its own losses only; the encoder from all the others."""
+def keypointgan(size, **regressor):
     stem = dict(type="encoders/stem", takes="pose_image", out_channels=4, width=2)
-    node = dict(
+    decoder = dict(type="decoders/conditional", appearance_channels=16, width=2)
+    return dict(
         type="pipelines/reconstruction",
         encoder=dict(type="encoders/image_to_skeleton", width=2),
-        bottleneck=dict(type="bottlenecks/skeleton_regressor", encoder=dict(stem, norm="instance")),
-        isolate_bottleneck=True,
-        rasterizer=dict(type="rasterizers/skeleton", edges=((0, 1), (2, 3)), image_size=32),
+        bottleneck=dict(type="bottlenecks/skeleton_regressor", encoder=stem | regressor),
+        rasterizer=dict(type="rasterizers/skeleton", edges=((0, 1), (2, 3)), image_size=size),
         appearance_encoder=dict(type="encoders/stem", width=2, out_channels=16),
-        decoder=dict(
-            type="decoders/conditional",
-            pose_encoder=dict(stem, out_channels=16),
-            appearance_channels=16,
-            width=2,
-        ),
+        decoder=dict(decoder, pose_encoder=dict(stem, out_channels=16)),
     )
-    from registry.contract import Batch
 
+
+def test_reconstruction_leaves_an_apart_bottleneck_alone():
+    """KeypointGAN's regressor learns from its own losses only; the encoder from all the others."""
+    node = keypointgan(32, norm="instance") | {"isolate_bottleneck": True}
     torch.manual_seed(0)
     pipeline = build(node)
     image = torch.rand(2, 3, 32, 32)
@@ -191,23 +188,8 @@ def test_a_replayed_fake_keeps_its_condition():
 
 @pytest.mark.slow
 def test_the_image_critic_of_prior_poses_has_a_pool():
-    stem = dict(type="encoders/stem", takes="pose_image", out_channels=4, width=2)
-    node = dict(
-        type="pipelines/reconstruction",
-        encoder=dict(type="encoders/image_to_skeleton", width=2),
-        bottleneck=dict(type="bottlenecks/skeleton_regressor", encoder=stem),
-        rasterizer=dict(type="rasterizers/skeleton", edges=((0, 1), (2, 3)), image_size=64),
-        appearance_encoder=dict(type="encoders/stem", width=2, out_channels=16),
-        decoder=dict(
-            type="decoders/conditional",
-            pose_encoder=dict(stem, out_channels=16),
-            appearance_channels=16,
-            width=2,
-        ),
-        prior_image_critic=dict(type="critics/conditional_image", width=2, image_size=64),
-    )
-    from registry.contract import Batch
-
+    node = keypointgan(64)
+    node["prior_image_critic"] = dict(type="critics/conditional_image", width=2, image_size=64)
     random = torch.Generator().manual_seed(0)
     image, poses = torch.rand(2, 3, 64, 64, generator=random), torch.rand(2, 4, 2, generator=random)
     batch = Batch(source=image, driving=image, target=image, poses=poses)

@@ -37,6 +37,13 @@ def test_one_refusal_does_not_cost_the_file(hub, waits, status, headers, expecte
     assert waits == expected
 
 
+def test_a_server_error_on_the_file_itself_does_not_cost_it(hub, waits):
+    commit = hub.commit(REPO, {FILE: b"weights"})
+    hub.fault("GET /_lfs/", status=503)
+    assert hub_file(REPO, commit, FILE).read_bytes() == b"weights"
+    assert waits == [1]
+
+
 def test_a_lasting_refusal_ends_with_the_way_to_fetch_the_file_elsewhere(hub, waits):
     commit = hub.commit(REPO, {FILE: b"weights"})
     hub.fault("/resolve/", times=100, status=429)

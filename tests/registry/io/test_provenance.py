@@ -108,14 +108,16 @@ def test_prepare_refuses_a_recording_whose_content_has_changed(change, project, 
     assert "before the content of" in capsys.readouterr().err
 
 
-@pytest.mark.promise("A repeated command resumes")
-def test_a_run_does_not_resume_on_changed_labels_but_can_go_on_elsewhere(project):
+def named_frames(iterations):
     options = {"image_size": 16, "width": 4, "model.encoder.levels": 1, "num_landmarks": 2}
     options |= {"data.train.root": "frames", "data.train.annotations": "labels.csv"}
     options |= {"train.panels_every": 0, "train.measure_images": False}
-    short, longer = (
-        load_config("named_frames", {**options, "train.iterations": n}) for n in (1, 2)
-    )
+    return load_config("named_frames", {**options, "train.iterations": iterations})
+
+
+@pytest.mark.promise("A repeated command resumes")
+def test_a_run_does_not_resume_on_changed_labels_but_can_go_on_elsewhere(project):
+    short, longer = named_frames(1), named_frames(2)
     train(short, "run")
     write_labels(POINTS + 1)
     with pytest.raises(ConfigError, match=r"content of data\.train has changed.*--resume run/last"):
@@ -129,12 +131,7 @@ def test_a_run_does_not_resume_on_changed_labels_but_can_go_on_elsewhere(project
 
 
 def test_a_finished_run_that_resumes_elsewhere_gives_a_whole_run(project, capsys):
-    options = {"image_size": 16, "width": 4, "model.encoder.levels": 1, "num_landmarks": 2}
-    options |= {"data.train.root": "frames", "data.train.annotations": "labels.csv"}
-    options |= {"train.panels_every": 0, "train.measure_images": False}
-    short, longer = (
-        load_config("named_frames", {**options, "train.iterations": n}) for n in (1, 2)
-    )
+    short, longer = named_frames(1), named_frames(2)
     train(short, "run")
     zoo.train(short, work_dir="other", resume="run/last.pth")
     assert "no step is taken. To train on, raise train.iterations" in capsys.readouterr().err

@@ -16,6 +16,7 @@ from tests.support import processes
 from tests.support.runs import (
     CONFIG,
     ROOT,
+    await_success,
     environment,
     read_losses,
     start_two_ranks,
@@ -67,14 +68,7 @@ def config_text() -> str:
 
 
 def run_two_ranks(words, **variables):
-    ranks = start_two_ranks([*words, "--launcher", "pytorch"], **variables)
-    try:
-        for process in ranks:
-            _, said = process.communicate(timeout=300)
-            assert process.returncode == 0, said
-    finally:
-        for process in ranks:
-            process.kill()
+    await_success(start_two_ranks([*words, "--launcher", "pytorch"], **variables))
 
 
 def trainer(tmp_path, text):

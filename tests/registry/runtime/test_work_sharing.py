@@ -13,7 +13,14 @@ from components.data.media.video_writer import write_video
 from components.data.store.reader import STORE_FILE
 from tests.support import processes
 from tests.support.cases import sweep
-from tests.support.runs import ROOT, SHORTEST, environment, start_two_ranks, write_config
+from tests.support.runs import (
+    ROOT,
+    SHORTEST,
+    await_success,
+    environment,
+    start_two_ranks,
+    write_config,
+)
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
@@ -30,14 +37,9 @@ def torchrun(*words):
 
 def as_under_torchrun(*words):
     """Set torchrun's variables without starting it, whose processes would each import torch."""
-    ranks = start_two_ranks([sys.executable, "-m", "zoo", *words], TORCHELASTIC_RUN_ID="test")
-    try:
-        for process in ranks:
-            _, said = process.communicate(timeout=300)
-            assert process.returncode == 0, said
-    finally:
-        for process in ranks:
-            process.kill()
+    await_success(
+        start_two_ranks([sys.executable, "-m", "zoo", *words], TORCHELASTIC_RUN_ID="test")
+    )
 
 
 @pytest.fixture

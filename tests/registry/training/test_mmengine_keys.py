@@ -15,7 +15,13 @@ from registry.io import checkpoint
 from registry.training.engine.custom_hooks import build_hooks
 from tests.support import processes
 from tests.support.platforms import posix_only
-from tests.support.runs import environment, start_two_ranks, train_command, write_config
+from tests.support.runs import (
+    await_success,
+    environment,
+    start_two_ranks,
+    train_command,
+    write_config,
+)
 from tests.support.tiny.compare_checkpoints import assert_same
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -214,14 +220,7 @@ visualizer = dict(vis_backends=[
     offline |= {f"WANDB_{kind}_DIR": str(tmp_path) for kind in ("CACHE", "CONFIG", "DATA")}
     run = tmp_path / "run"
     words = train_command(child(tmp_path, text), run, "--launcher", "pytorch")
-    ranks = start_two_ranks(words, **offline)
-    try:
-        for process in ranks:
-            _, said = process.communicate(timeout=300)
-            assert process.returncode == 0, said
-    finally:
-        for process in ranks:
-            process.kill()
+    await_success(start_two_ranks(words, **offline))
     # in a process of their own, because these clients start threads and warn on import
     words = [sys.executable, "-c", READ_BACK, str(run / "vis_data")]
     done = processes.run(words, env={**environment(), **offline})

@@ -59,8 +59,22 @@ def test_a_shipped_config_that_has_changed_since_does_not_change_the_run(run):
 
 def test_what_a_child_writes_counts_like_an_option(run, tmp_path):
     child = tmp_path / "child.py"
-    child.write_text(f"_base_ = '{CONFIG}.py'\ntrain = dict(lr=0.5)")
-    assert resume(run, config=child) == load_config(CONFIG, OPTIONS | {"train.lr": 0.5})
+    child.write_text(f"_base_ = '{CONFIG}.py'\ntrain = dict(clip=0.5)")
+    assert resume(run, config=child) == load_config(CONFIG, OPTIONS | {"train.clip": 0.5})
+
+
+def test_a_change_is_named(run, capsys):
+    resume(run, OPTIONS | {"train.lr": 0.5})
+    assert capsys.readouterr().err.endswith("config.json: train.lr is 0.5, not 0.125\n")
+
+
+def test_an_option_that_has_overruled_a_child_still_does(tmp_path):
+    child = tmp_path / "child.py"
+    child.write_text(f"_base_ = '{CONFIG}.py'\nwidth = 8\ntrain = dict(lr=0.5, iterations=20)")
+    run = train(load_config(child, OPTIONS), tmp_path / "run").work_dir
+    assert resume(run, config=child) == load_config(child, OPTIONS)
+    for change in ({"train.lr": 0.5}, {"train.iterations": 40}):
+        assert resume(run, change, child) == load_config(child, OPTIONS | change)
 
 
 @pytest.mark.slow

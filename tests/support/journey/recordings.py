@@ -12,6 +12,7 @@ from PIL import Image
 
 from components.data.store.writer import prepare
 from components.readers.video import Video
+from registry.subjects import Mask, Subjects, SubjectTrack
 
 WIDTH, HEIGHT = 72, 60
 CLIP_LENGTH = 4
@@ -92,8 +93,6 @@ class DiscFinder:
     """Masks the disc. Its crop is the whole frame, so that all stages can be compared."""
 
     def find(self, footage):
-        from registry.subjects import Mask, Subjects, SubjectTrack  # 0.7.0 imports this file too
-
         masks = [Mask((frame == 255).all(axis=-1)) for frame in footage]
         boxes = np.tile((0, 0, WIDTH, HEIGHT), (len(masks), 1))
         return Subjects(tracks=[SubjectTrack(start=0, boxes=boxes, crops=boxes, masks=masks)])

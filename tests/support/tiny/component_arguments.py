@@ -44,6 +44,24 @@ ARTICULATED = dict(
     compositor=dict(type="compositors/inpaint"),
     image_size=64,
 )
+APPEARANCE = dict(
+    type="encoders/part_appearance", num_landmarks=3, features=8, out_channels=5, widths=(4,)
+)
+RECONSTRUCTION = dict(
+    type="pipelines/reconstruction",
+    encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
+    bottleneck=dict(type="bottlenecks/gaussian"),
+    rasterizer=dict(type="rasterizers/gaussian", image_size=32),
+    appearance_encoder=APPEARANCE,
+    decoder=dict(type="decoders/spade", num_landmarks=3, appearance_channels=5, width=2),
+)
+MASK_BLEND = dict(
+    type="compositors/mask_blend",
+    num_landmarks=3,
+    stem_width=2,
+    mask_widths=(4, 4, 4),
+    background_widths=(4, 4, 4),
+)
 POSE_MLP = dict(num_landmarks=15, context=2, horizon=2, width=8)
 HOURGLASS = dict(width=4, max_width=8, depth=2)
 # readers of datasets whose official layout tests/support/readers writes
@@ -348,20 +366,7 @@ EXAMPLES = {
         num_landmarks=4,
     ),
     "pipelines/forecast": dict(
-        image_pipeline=dict(
-            type="pipelines/reconstruction",
-            encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
-            bottleneck=dict(type="bottlenecks/gaussian"),
-            rasterizer=dict(type="rasterizers/gaussian", image_size=32),
-            appearance_encoder=dict(
-                type="encoders/part_appearance",
-                num_landmarks=3,
-                features=8,
-                out_channels=5,
-                widths=(4,),
-            ),
-            decoder=dict(type="decoders/spade", num_landmarks=3, appearance_channels=5, width=2),
-        ),
+        image_pipeline=RECONSTRUCTION,
         predictor=dict(type="predictors/lstm", num_landmarks=3, width=4, depth=2),
         train_context=2,
         steps=1,

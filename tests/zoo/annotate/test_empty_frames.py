@@ -10,22 +10,12 @@ from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
 from tests.support.browser import opened
 from tests.support.cases import for_each
-from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk
+from tests.support.tiny.walking_animal import NAMES, page_points
 from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli import main, web_server
 from zoo.fewshot.labels.empty_frames import read_empty
 
 POSE = [[0.5, 0.5], [0.25, 0.5]]
-
-
-@pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
-    return prepare_walk(tmp_path_factory.mktemp("walk"))
-
-
-@pytest.fixture
-def data(prepared, tmp_path):
-    return shutil.copytree(prepared, tmp_path / "set")
 
 
 def mark(session, *frames, empty=True, base=()):

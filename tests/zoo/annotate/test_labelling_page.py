@@ -20,22 +20,12 @@ from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from tests.support.browser import opened
 from tests.support.tiny.recordings import animal, floor, walk
-from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk, truth
+from tests.support.tiny.walking_animal import NAMES, annotated, page_points, truth
 from tests.support.zoo_packages import loadable_package
 from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.labels.label_table import open_labelled
-
-
-@pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
-    return prepare_walk(tmp_path_factory.mktemp("walk"))
-
-
-@pytest.fixture
-def data(prepared, tmp_path):
-    return shutil.copytree(prepared, tmp_path / "set")
 
 
 def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):

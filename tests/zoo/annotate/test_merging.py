@@ -1,6 +1,5 @@
 """Edits of several tabs, processes and programs to one set of labels are all kept."""
 
-import shutil
 import threading
 from http.client import HTTPConnection
 
@@ -10,23 +9,13 @@ import pytest
 from components.data.formats.detect_format import read_labels
 from tests.support.browser import opened
 from tests.support.cases import for_each
-from tests.support.tiny.walking_animal import NAMES, prepare_walk
+from tests.support.tiny.walking_animal import NAMES
 from zoo.annotate.merging import merge_edit
 from zoo.annotate.session import PAGE, AnnotationSession
 from zoo.cli.web_server import create_server
 
 GONE = (np.nan, np.nan)
 A, B, MOVED = [(0.1, 0.1), (0.2, 0.2)], [(-0.5, 0.5), (-0.6, 0.6)], (0.4, 0.3)
-
-
-@pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
-    return prepare_walk(tmp_path_factory.mktemp("walk"))
-
-
-@pytest.fixture
-def data(prepared, tmp_path):
-    return shutil.copytree(prepared, tmp_path / "set")
 
 
 @for_each(

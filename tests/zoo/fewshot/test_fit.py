@@ -27,7 +27,7 @@ from registry.training.work_dir import lock_work_dir
 from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.recordings import floor
-from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk, truth
+from tests.support.tiny.walking_animal import NAMES, annotated, page_points, truth
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.distillation import students
@@ -48,16 +48,6 @@ SMALL_ARGS, TINY_ARGS = (
     ["--cfg-options", *(f"{key}={value}" for key, value in options.items())]
     for options in (SMALL, TINY)
 )
-
-
-@pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
-    return prepare_walk(tmp_path_factory.mktemp("walk"))
-
-
-@pytest.fixture
-def data(prepared, tmp_path):
-    return shutil.copytree(prepared, tmp_path / "set")
 
 
 @pytest.mark.exhaustive

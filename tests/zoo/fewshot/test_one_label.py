@@ -18,7 +18,7 @@ from components.ops.grid import plane
 from registry.errors import ConfigError
 from registry.runtime.precision import PrecisionPlan
 from tests.support.tiny.discovery import BACKBONE
-from tests.support.tiny.walking_animal import NAMES, page_points, prepare_walk, truth
+from tests.support.tiny.walking_animal import NAMES, page_points, truth
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import settings
@@ -97,11 +97,6 @@ def test_keyframes_span_a_short_clip_and_stay_near_the_labels_of_a_long_one():
 
 def test_the_next_frame_is_the_least_confident_that_shows_the_subject():
     assert least_confident(np.array([[0.9, 0.9], [0.0, 0.1], [0.9, 0.3], [0.8, 0.8]])) == 2
-
-
-@pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
-    return prepare_walk(tmp_path_factory.mktemp("walk"))
 
 
 @pytest.fixture
