@@ -46,6 +46,8 @@ def migrate_optimizer(state: dict[str, Any], pipeline: Any, groups: Sequence[Gro
     sizes = {name: len(group["params"]) for name, group in saved.items()}
     if sizes != {name: len(parameters) for name, parameters in former.items() if parameters}:
         return
+    if not all(isinstance(index, int) for group in saved.values() for index in group["params"]):
+        return  # damaged, which is for the optimizer to report
     indices = {p: index for index, p in enumerate(p for g in groups for p in g["params"])}
     new_indices = {
         index: indices[parameter]

@@ -26,8 +26,8 @@ for name in ROLES["metrics"].names():
     found[name] = _describe_metric(node, {"frames fitted on": 100.0})
 for role in PROTOCOLS:
     found[role] = docstring(PROTOCOLS[role][0])
-for name in cli.NAMES:
-    found[f"help of {name}"] = cli._help(cli._module(name))
+for name in cli.app.COMMAND_NAMES:
+    found[f"help of {name}"] = cli.app._help(cli.app._module(name))
 for words in ("--help", "train --help", "components", "where keypointgan 2"):
     with contextlib.redirect_stdout(io.StringIO()) as said:
         with contextlib.suppress(SystemExit):

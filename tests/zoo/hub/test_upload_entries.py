@@ -16,9 +16,8 @@ from tests.support.packages import make_package, package_files
 from zoo.package.writer import write_package
 
 BUNDLED = {entry.name: entry.folder for entry in zoo.list() if entry.weights == "bundled"}
-# the smallest, so that the test takes no longer as the zoo grows
-TRANSFERRED = sorted(BUNDLED, key=lambda n: (BUNDLED[n] / "model.safetensors").stat().st_size)[:1]
-TRANSFERRED.append("named-rodent-v2")  # made by fit: not the pipeline of its config
+# Two that need no backbone; the second is made by fit, so it is not the pipeline of its config.
+TRANSFERRED = ["fomm-puppets", "named-rodent-v2"]
 FIRST, SECOND, THIRD = "imm-bbc", "imm-celeba", "imm-puppets"  # entries without weights
 
 

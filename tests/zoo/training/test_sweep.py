@@ -226,7 +226,7 @@ def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch
     write_config(tmp_path)
     text = CONFIG.replace("iterations=16", 'init=dict(pipeline="tiny"), iterations=8')
     write_config(tmp_path, "later.py", text)
-    (result,) = sweep.compare(["later.py"], "o", minutes=0.02)["runs"]
+    (result,) = zoo.compare(["later.py"], out="o", minutes=0.02).runs
     saved = (tmp_path / f"o/later/{name}/config.json" for name in ("tiny", "run"))
     first, later = (json.loads(file.read_text())["train"] for file in saved)
     assert (first["iterations"], later["iterations"]) == (8, 4)
