@@ -10,7 +10,6 @@ from typing import Any
 
 import cv2
 import numpy as np
-import torch
 from numpy.typing import NDArray
 
 from components.data.motion.background import lru_get
@@ -26,7 +25,6 @@ from registry.data.map_style import MapStyleDataset
 from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
 from registry.runtime.progress import track_progress
-from registry.type_aliases import Array
 
 MAX_KEPT_BYTES = 2**26  # of estimated flow, which a short run would otherwise compute many times
 FLOW_BYTES_PER_PIXEL = 8
@@ -153,7 +151,7 @@ class FlowPairs(MapStyleDataset):
     def _compute_flow(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
         if not callable(self._flow):
             return dis_flow(target, source)
-        from components.datasets.flow_pairs import estimate_flow  # lazy: this imports torch
+        from components.data.motion.array_flow import estimate_flow  # lazy: this imports torch
 
         return estimate_flow(self._flow, target, source)
 
@@ -198,14 +196,3 @@ class FlowPairs(MapStyleDataset):
             "size": self.frame_dataset.size(target_index),
             "name": f"{name}/{t:06d}",
         }
-
-
-@torch.no_grad()
-def estimate_flow(estimator: FlowEstimator, target: Array, source: Array) -> Array:
-    """Return the displacements from target to source, in normalized coordinates.
-
-    Shapes:
-        (H, W, 3) uint8 RGB twice -> (H, W, 2)
-    """
-    first, second = (torch.tensor(each).movedim(-1, 0)[None] / 255 for each in (target, source))
-    return estimator(first, second)[0].movedim(0, -1).contiguous().numpy()

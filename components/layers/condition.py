@@ -13,8 +13,6 @@ from torch import Tensor, nn
 from registry.contract import Batch, need
 from registry.errors import did_you_mean
 
-__all__ = ["Condition", "find_condition"]
-
 Choice = str | int | Sequence[float] | Tensor | None
 
 

@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from components.data.media.synthetic import png_metadata
+from components.data.media.own_results import png_metadata
 from registry.io.atomic import atomic_write
 
 if TYPE_CHECKING:  # preparing data needs no torch

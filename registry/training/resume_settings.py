@@ -100,7 +100,7 @@ def _with_earlier_options(
     if shipped.resolve() == record.file.resolve() or earlier.keys() <= record.options.keys():
         return cfg
     load = partial(load_config, record.file, data=record.data)
-    return merge_changes(load(record.options), cfg, load({**earlier, **record.options}))
+    return dict(merge_changes(load(record.options), cfg, load({**earlier, **record.options})))
 
 
 def _describe_differences(resumed: Config, other: Config) -> str:

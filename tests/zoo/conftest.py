@@ -8,10 +8,10 @@ from tests.support.tiny.walking_animal import prepare_walk
 
 
 @pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
+def walk_set(tmp_path_factory):
     return prepare_walk(tmp_path_factory.mktemp("walk"))
 
 
 @pytest.fixture
-def data(prepared, tmp_path):
-    return shutil.copytree(prepared, tmp_path / "set")
+def data(walk_set, tmp_path):
+    return shutil.copytree(walk_set, tmp_path / "set")

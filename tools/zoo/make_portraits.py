@@ -15,7 +15,7 @@ from talking_face import iter_talking_face
 
 import zoo
 from components.data.generated.face_drawing import draw_face
-from components.data.media.synthetic import png_metadata
+from components.data.media.own_results import png_metadata
 from components.visualization.images import to_uint8
 from registry import load_config
 from registry.build import build_model

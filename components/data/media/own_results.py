@@ -2,6 +2,9 @@
 
 Whatever lists the recordings or the frames of a folder leaves these out, unless the folder has
 nothing else. A path that the user has named is always read.
+
+A note in a file's metadata says that a model has drawn its pictures. It informs and does not
+protect: a program that converts the file may drop it.
 """
 
 from __future__ import annotations
@@ -10,6 +13,8 @@ import glob
 import os
 from collections.abc import Sequence
 from pathlib import Path
+
+from PIL.PngImagePlugin import PngInfo
 
 # What `predict` writes, after the name of the recording.
 TABLE_SUFFIX = "_landmarks.csv"
@@ -27,6 +32,15 @@ PREVIEW_MARKS = {
     "held_out.gif": "config.json",
     "training_frames.gif": "config.json",
 }
+# IPTC's term for pictures that a model has made or changed, which photo services read
+SOURCE_TYPE = "http://cv.iptc.org/newscodes/digitalsourcetype/compositeWithTrainedAlgorithmicMedia"
+NOTE = f"Synthetic: drawn by a model of keypoint-zoo, and not a recording. {SOURCE_TYPE}"
+XMP = (
+    '<x:xmpmeta xmlns:x="adobe:ns:meta/">'
+    '<rdf:RDF xmlns:rdf="http://www.w3.org/1999/02/22-rdf-syntax-ns#">'
+    '<rdf:Description rdf:about="" xmlns:Iptc4xmpExt="http://iptc.org/std/Iptc4xmpExt/2008-02-29/" '
+    f'Iptc4xmpExt:DigitalSourceType="{SOURCE_TYPE}"/></rdf:RDF></x:xmpmeta>'
+)
 
 
 def is_own_result(path: Path) -> bool:
@@ -59,3 +73,11 @@ def _has_points(folder: Path, name: str) -> bool:
     """Return whether `predict` has written the table of a name, or was interrupted before that."""
     unfinished = f"{glob.escape(name)}_*landmarks.unfinished"
     return os.path.isfile(folder / (name + TABLE_SUFFIX)) or any(folder.glob(unfinished))
+
+
+def png_metadata() -> PngInfo:
+    """Return the note as Pillow's ``pnginfo``."""
+    info = PngInfo()
+    info.add_text("Comment", NOTE)
+    info.add_itxt("XML:com.adobe.xmp", XMP)
+    return info

@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from PIL import GifImagePlugin, Image
 
 from components.data.media.images import Frame
-from components.data.media.synthetic import NOTE
+from components.data.media.own_results import NOTE
 from registry.findings import Finding
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line

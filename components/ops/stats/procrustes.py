@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-import numpy as np
+from typing import Any
 
-from registry.type_aliases import Array
+import numpy as np
+from numpy.typing import NDArray
+
+Array = NDArray[Any]
 
 MAX_UPRIGHT_ANGLE = 0.3  # radians by which an upright pose may be rotated to fit another
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
+from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
 
 from components.ops.stats.aggregate import clip_name
-from registry.type_aliases import Array
 
+Array = NDArray[Any]
 PENALTIES = 10.0 ** np.arange(-6, 4.01, 1 / 3)  # times the mean row's sum of squares
 MAX_ERROR_RATIO = 1.5  # the equivariant fit is used below this multiple of the linear fit's error
 MIN_FOLDS = 5  # cross-validation groups when choosing a penalty

@@ -101,8 +101,8 @@ def test_neither_an_import_nor_a_backup_fills_a_marked_frame(data, tmp_path, cap
 
 
 @pytest.mark.slow
-def test_marks_outlast_new_clips_and_go_to_another_set(prepared, data, tmp_path, capsys):
-    video = prepared.with_name("clip.mp4")
+def test_marks_outlast_new_clips_and_go_to_another_set(walk_set, data, tmp_path, capsys):
+    video = walk_set.with_name("clip.mp4")
     whole = prepare(video, tmp_path / "whole")
     early = AnnotationSession(whole, NAMES, 1)
     mark(early, (0, 3))

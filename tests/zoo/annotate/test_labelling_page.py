@@ -85,11 +85,11 @@ def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_
 
 
 @pytest.mark.slow
-def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
+def test_points_that_are_added_to_a_labelled_set_are_learned(walk_set, tmp_path):
     file, data = tmp_path / "labels.csv", tmp_path / "set"
     rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
     file.write_text("\n".join(["file,body_x,body_y,tail_x,tail_y", *rows]))
-    args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(data)]
+    args = ["prepare", "video", str(walk_set.with_name("clip.mp4")), "--out", str(data)]
     assert main([*args, "--workers", "0", "--set", f"annotations={file}"]) == 0
     assert len(open_labelled(data, None)[1].labelled) == 5
     session = AnnotationSession(data)
@@ -273,8 +273,8 @@ def test_the_page_says_what_to_do_if_annotate_has_ended(data):
 
 
 @pytest.mark.slow
-def test_names_do_not_become_spreadsheet_formulas(prepared, tmp_path):
-    clip, data = shutil.copy(prepared.with_name("clip.mp4"), tmp_path / "=1+1.mp4"), tmp_path / "d"
+def test_names_do_not_become_spreadsheet_formulas(walk_set, tmp_path):
+    clip, data = shutil.copy(walk_set.with_name("clip.mp4"), tmp_path / "=1+1.mp4"), tmp_path / "d"
     args = ["prepare", "video", str(clip), "--out", str(data), "--size", "32"]
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     session = AnnotationSession(data, ["@nose", "-tail"])

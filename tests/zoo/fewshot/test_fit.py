@@ -311,10 +311,10 @@ def test_the_loss_is_the_cross_entropy_of_whole_maps(deviation):
 
 
 @pytest.fixture(scope="module")
-def fitted(prepared, tmp_path_factory):
+def fitted(walk_set, tmp_path_factory):
     """The result of `zoo.fit` in a project folder that holds set/ and named/."""
     project = tmp_path_factory.mktemp("project")
-    annotated(shutil.copytree(prepared, project / "set"))
+    annotated(shutil.copytree(walk_set, project / "set"))
     return zoo.fit(project / "set", out=project / "named", options=TINY)
 
 
@@ -367,8 +367,8 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
 
 
 @pytest.mark.slow
-def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepared, tmp_path):
-    args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(tmp_path / "set")]
+def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, walk_set, tmp_path):
+    args = ["prepare", "video", str(walk_set.with_name("clip.mp4")), "--out", str(tmp_path / "set")]
     assert main([*args, "--workers", "0", "--size", "48"]) == 0
     shutil.copy(fitted.folder.with_name("set") / "points.csv", tmp_path / "set")
     run = shutil.copytree(fitted.folder, tmp_path / "named")
@@ -438,7 +438,7 @@ def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, caps
 
 @pytest.mark.exhaustive
 def test_whole_recordings_are_held_out_and_no_network_is_needed(
-    prepared, tmp_path, monkeypatch, capsys
+    walk_set, tmp_path, monkeypatch, capsys
 ):
     def unreachable(*_, **__):
         raise MissingWeightsError("the Hub cannot be reached.")
@@ -446,7 +446,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     monkeypatch.setattr("components.encoders.pretrained.load_backbone", unreachable)
     (tmp_path / "clips").mkdir()
     for name in ("monday", "tuesday", "unlabelled"):
-        shutil.copy(prepared.with_name("clip.mp4"), tmp_path / "clips" / f"{name}.mp4")
+        shutil.copy(walk_set.with_name("clip.mp4"), tmp_path / "clips" / f"{name}.mp4")
     data, out = tmp_path / "set", tmp_path / "named"
     args = ["prepare", "video", str(tmp_path / "clips"), "--out", str(data), "--size", "32"]
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
@@ -474,8 +474,8 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
 
 
 @pytest.mark.slow
-def test_predict_runs_the_model_on_the_recording(fitted, prepared, tmp_path, capsys):
-    clip = prepared.with_name("clip.mp4")
+def test_predict_runs_the_model_on_the_recording(fitted, walk_set, tmp_path, capsys):
+    clip = walk_set.with_name("clip.mp4")
     assert main(["predict", str(fitted.folder), str(clip), "--out", str(tmp_path), "--json"]) == 0
     [written] = json.loads(capsys.readouterr().out)
     assert (written["frames"], written["landmarks"]) == (60, 2)

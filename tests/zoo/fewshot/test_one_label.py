@@ -100,8 +100,8 @@ def test_the_next_frame_is_the_least_confident_that_shows_the_subject():
 
 
 @pytest.fixture
-def data(prepared, tmp_path):
-    data = shutil.copytree(prepared, tmp_path / "set")
+def data(walk_set, tmp_path):
+    data = shutil.copytree(walk_set, tmp_path / "set")
     session = AnnotationSession(data, (*NAMES, "hidden"), 1)
     session.set_points(0, 20, [*page_points(session, 0, 20), None])
     return data

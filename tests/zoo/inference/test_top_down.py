@@ -78,7 +78,7 @@ def test_two_crops_of_one_animal_count_once():
     image = draw([[(114, 70), (86, 70)]])
     cv2.circle(image, (100, 87), 7, (0, 255, 0), -1)  # a second centre beside the same animal
     model = make_model()
-    assert len(model.instance_detector.detect(image, 0.3)) == 2
+    assert len(model.instance_detector.find_instances([image], 0.3, 1.0)[0].scores) == 2
     [found] = Predictor(model).make_chain().iter_estimates([Frame(image)])
     np.testing.assert_allclose(found.xy, [[(114, 70), (86, 70)]], atol=1)
 

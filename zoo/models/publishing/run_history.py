@@ -17,7 +17,7 @@ from typing import Any
 from PIL import Image
 from torch import nn
 
-from components.data.media.synthetic import NOTE, png_metadata
+from components.data.media.own_results import NOTE, png_metadata
 from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config.init_from import flatten, init_sources
