@@ -17,13 +17,13 @@ from components.ops.image.foreground_mask import dilate
 from components.ops.image.rescale import shrink
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.ops.warp import warp
-from components.rendering.bodies.anatomy import Parts
 from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.completion import complete_pose
 from components.rendering.bodies.driving import ClipDriver, join_poses
 from components.rendering.bodies.finding import PersonFinder
 from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs, Pose, as_encoding, need, nested
 from registry.findings import Finding, warn
 from registry.protocols import (

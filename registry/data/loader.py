@@ -28,9 +28,9 @@ from registry.config.sections import Data
 from registry.contract import Batch
 from registry.data.deferred_images import DeferredImages, identify_rows
 from registry.data.finder_masks import FINDER_MASK_KEYS, apply_transform, sample_with_masks
+from registry.data.shared_memory import fit_workers
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
-from registry.runtime.workers import fit_workers
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,6 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from registry.composition.published import training_only_arguments
 from registry.errors import ConfigError, did_you_mean
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_file
@@ -183,6 +182,7 @@ def _build_with_weights(
 ) -> Any:
     """Return the config's model, without training-only parts, with strictly loaded weights."""
     from registry.build import build_model, resolve
+    from registry.composition.published import training_only_arguments
     from registry.io import checkpoint
     from zoo.models import metadata
 

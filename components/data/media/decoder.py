@@ -26,12 +26,12 @@ from components.data.media.display_matrix import Orientation
 from components.data.media.images import Frame
 from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
 from components.data.media.resize import fit_image
+from components.data.media.timestamps import index_to_ms
 from components.data.media.video_container import (
     count_stated_frames,
     frame_rate,
     has_missing_frames,
     has_timestamps,
-    index_to_ms,
     is_length_confirmed,
     iter_packets,
     list_frame_ticks,

@@ -28,7 +28,7 @@ from components.data.media.own_results import without_own_results
 from components.data.media.seeking import FrameCursor, checksum
 from components.data.media.tiff import TIFF_SIGNATURES
 from components.data.media.tiff_decoder import TiffDecoder
-from components.data.media.video_container import clean_timestamps, index_to_ms
+from components.data.media.timestamps import clean_timestamps, index_to_ms
 from registry.findings import Finding, warn
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from torch import Tensor
-
 # Those of Leeds Sports Pose, which a network finds, and the middle of the head, as in BBC Pose.
 JOINTS = (
     *("right_ankle", "right_knee", "right_hip", "left_hip", "left_knee", "left_ankle"),
@@ -80,17 +78,3 @@ SHOULDER_WIDTH = 0.35  # metres
 def get_partner(part: int) -> int:
     """Return the index of the same part on the other side; that of trunk and head is their own."""
     return part if part in (TRUNK, HEAD) else part ^ 1
-
-
-class Parts(NamedTuple):
-    """Where the P parts of the subjects of B pictures are.
-
-    Attributes:
-        shown: (B, P, h, w), the probability that a cell shows each.
-        shapes: (B, P, h, w), that it lies on each, whether that is hidden or not.
-        windows: (B, 2, 3), from these maps to their pictures.
-    """
-
-    shown: Tensor
-    shapes: Tensor
-    windows: Tensor

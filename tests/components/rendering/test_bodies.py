@@ -5,12 +5,12 @@ from dataclasses import replace
 import numpy as np
 import pytest
 import torch
+from components.data.figure_rendering.part_labels import draw_part_depths
 from torch.nn import functional as F
 
 from components.data.figure_rendering.drawing import FAR
 from components.data.figure_rendering.skeleton import read_skeleton
 from components.datasets.body_parts import BodyParts as PartsOfFigures
-from components.datasets.body_parts import draw_part_depths
 from components.datasets.figures import Figures
 from components.decoders.cutouts import Cutouts
 from components.losses.body_parts import BodyParts as PartsLoss
@@ -18,10 +18,10 @@ from components.motions.body_parts import BodyParts
 from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.bodies import anatomy
-from components.rendering.bodies.anatomy import Parts
 from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 
