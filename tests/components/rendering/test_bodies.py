@@ -5,12 +5,12 @@ from dataclasses import replace
 import numpy as np
 import pytest
 import torch
-from components.data.figure_rendering.part_labels import draw_part_depths
 from torch.nn import functional as F
 
 from components.data.figure_rendering.drawing import FAR
 from components.data.figure_rendering.skeleton import read_skeleton
 from components.datasets.body_parts import BodyParts as PartsOfFigures
+from components.datasets.body_parts import draw_part_depths
 from components.datasets.figures import Figures
 from components.decoders.cutouts import Cutouts
 from components.losses.body_parts import BodyParts as PartsLoss
