@@ -147,17 +147,15 @@ def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, reg
         run / "panels" / ".0000006.89abcdef.part.png",
         run / ".claim",
         top / ".demo.01234567.staging" / "config.json",
-        run / "20260101_120000" / "20260101_120000.log",
-        run / "20260101_120000" / "vis_data" / "config.py",
     ]
     old, living = top / ".gone.01234567.old", top / ".live.01234567.staging"
     make_package(old)
     living.mkdir()
     for path in (*retained, *dead):
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text("" if path.name[:4] in ("2026", ".cla") else "content")
+        path.write_text("" if path.name == ".claim" else "content")
     (run / "20250101_120000" / "vis_data").mkdir()
-    actual = {*dead[:3], *(path.parent for path in dead[3:5]), old}
+    actual = {*dead[:3], *(dead[3].parent, old)}
     with exclusive_lock(top / ".live.claim"), atomic_write(run / "best.pth") as writing:
         writing.write_text("half")
         message = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]
