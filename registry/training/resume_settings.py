@@ -64,13 +64,13 @@ def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -
     stored = load_config(file)
     if stored["model"]["type"] != cfg["model"]["type"]:
         return cfg
+    asked = _with_earlier_options(cfg, record, shipped, _get_values(stored, run.options))
     try:
-        asked = _with_earlier_options(cfg, record, shipped, _get_values(stored, run.options))
         # What the command would give if it asked for nothing new. So an option counts as a change
         # only if its value differs from the run's, and then with all that follows from it.
         unchanged = load_config(shipped, _get_values(stored, record.options))
-    except ConfigError:  # such as for a variable that only the user's file has
-        return cfg
+    except ConfigError:  # an option names a variable that only the user's file has
+        unchanged = stored
     resumed = merge_changes(unchanged, asked, stored)
     for code, message, other in (
         ("run_settings", "this run keeps the settings in {file}: {differences}", cfg),
@@ -100,7 +100,10 @@ def _with_earlier_options(
     if shipped.resolve() == record.file.resolve() or earlier.keys() <= record.options.keys():
         return cfg
     load = partial(load_config, record.file, data=record.data)
-    return dict(merge_changes(load(record.options), cfg, load({**earlier, **record.options})))
+    try:
+        return dict(merge_changes(load(record.options), cfg, load({**earlier, **record.options})))
+    except ConfigError:  # the file has lost one of these keys since
+        return cfg
 
 
 def _describe_differences(resumed: Config, other: Config) -> str:

@@ -24,7 +24,8 @@ def run(folder: str, write: bool) -> CommandResult:
     from zoo.models.publishing.model_card.card import get_repo_id, render_card
     from zoo.package import reader as package_reader
     from zoo.package import schema
-    from zoo.package.card_edits import get_user_notes, is_clone, keep_custom_keys, write_card
+    from zoo.package.card_edits import get_user_notes, keep_custom_keys
+    from zoo.package.clones import is_clone, write_card
     from zoo.package.writer import find_stale_folders, recover, write_package
 
     root = Path(folder.removeprefix("dir:"))

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import math
 import re
-from pathlib import Path
 from typing import Any
 
 from zoo.errors import PublishRefusedError
-from zoo.package.reader import Package, manifest_with_card
-from zoo.package.strict_json import canonical_json
 
 NOTES_BEGIN = "<!-- notes -->"
 NOTES_END = "<!-- /notes -->"
@@ -26,7 +23,6 @@ FOLDER_COMMENT = "  # the folder of this card; or its path"
 LOADED_LOCATION = re.compile(
     r'^model = zoo\.load\("(dir:\.|hf:[^"@]+|[a-z0-9.-]+)"\)', re.MULTILINE
 )
-GIT_FILES = (".git", ".gitattributes")
 
 
 def with_repo_id(card: str, repo_id: str) -> str:
@@ -98,27 +94,3 @@ def get_user_notes(text: str, where: str = "README.md") -> str:
             f"{where}: the notes must be between one line {NOTES_BEGIN} and one line {NOTES_END}."
         )
     return "\n".join(lines[begins[0] + 1 : ends[0]]).strip()
-
-
-def is_clone(root: Path) -> bool:
-    """Return whether a package's folder also holds files of git."""
-    return any((root / name).exists() for name in GIT_FILES)
-
-
-def write_card(package: Package, card: bytes) -> None:
-    """Replace the card of a package and its row in the manifest, and leave all other files alone.
-
-    The card comes first, so an interrupted call leaves what any edit of the card leaves.
-
-    Raises:
-        OSError: the disk is full or not writable.
-    """
-    from registry.io.atomic import atomic_write  # registry loads mmengine
-    from registry.io.folders import claim_file
-
-    manifest = canonical_json(manifest_with_card(package.manifest, card))
-    root = package.root.absolute()
-    with claim_file(root, wait=True):
-        for name, content in (("README.md", card), ("manifest.json", manifest)):
-            with atomic_write(root / name, sync=True) as temporary:
-                temporary.write_bytes(content)

@@ -107,17 +107,13 @@ class Footage:
 
     @property
     def prompt(self) -> Prompt | None:
-        """The first point or box of the selection; setting it replaces the selection."""
+        """The first point or box of the selection."""
         return next(iter(self.selection.all_prompts), None)
-
-    @prompt.setter
-    def prompt(self, prompt: Prompt | None) -> None:
-        self.selection = Selection({1: [prompt]} if prompt else {})
 
     def with_prompt(self, prompt: Prompt) -> Footage:
         """Return the same recording with only this prompt; it need not be closed."""
         other = copy(self)
-        other.prompt = prompt
+        other.selection = Selection({1: [prompt]})
         return other
 
     @property

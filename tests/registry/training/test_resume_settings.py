@@ -70,10 +70,12 @@ def test_a_change_is_named(run, capsys):
 
 def test_an_option_that_has_overruled_a_child_still_does(tmp_path):
     child = tmp_path / "child.py"
-    child.write_text(f"_base_ = '{CONFIG}.py'\nwidth = 8\ntrain = dict(lr=0.5, iterations=20)")
+    child.write_text(
+        f"_base_ = '{CONFIG}.py'\nwidth = 8\nown = 9\ntrain = dict(lr=0.5, iterations=20, clip=own)"
+    )
     run = train(load_config(child, OPTIONS), tmp_path / "run").work_dir
     assert resume(run, config=child) == load_config(child, OPTIONS)
-    for change in ({"train.lr": 0.5}, {"train.iterations": 40}):
+    for change in ({"train.lr": 0.5}, {"train.iterations": 40}, {"own": 3}):
         assert resume(run, change, child) == load_config(child, OPTIONS | change)
 
 
