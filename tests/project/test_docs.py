@@ -131,15 +131,15 @@ def shorten(node):
 def visit(server, *, browser):
     """Open the page of annotate or edit, and place the points that it asks for."""
     assert browser
-    address = f"http://127.0.0.1:{server.server_port}"
+    address = server.address
     with server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         assert b"<title>" in urlopen(address).read()
-        state = json.load(urlopen(f"{address}/state"))
+        state = json.load(urlopen(f"{address}state"))
         for clip, t in state.get("proposed", ()):
             points = json.dumps([[0.4, 0.6]] * len(state["names"])).encode()
             headers = {"Content-Type": "application/json"}
-            assert urlopen(Request(f"{address}/points/{clip}/{t}", points, headers)).status == 200
+            assert urlopen(Request(f"{address}points/{clip}/{t}", points, headers)).status == 200
         server.shutdown()
 
 

@@ -28,7 +28,7 @@ def opened(server):
         page = window.new_page(viewport={"width": 1000, "height": 800})
         page.set_default_timeout(120_000)
         page.on("pageerror", lambda error: wrong.append(str(error)))
-        page.goto(f"http://127.0.0.1:{server.server_port}/")
+        page.goto(server.address)
         yield page
         page.set_viewport_size({"width": PHONE, "height": 700})
         assert page.evaluate("document.documentElement.scrollWidth") <= PHONE

@@ -135,7 +135,7 @@ def screenshot(data: str, labels: str) -> np.ndarray:
             browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
             page = browser.new_page(viewport={"width": 1366, "height": 640})
             page.set_default_timeout(120_000)
-            page.goto(f"http://127.0.0.1:{server.server_port}/")
+            page.goto(server.address)
             page.locator("#frames .labelled").nth(1).click()
             page.wait_for_event("requestfinished", lambda request: "/detail/0/40" in request.url)
             page.wait_for_timeout(2000)  # until it is decoded and drawn

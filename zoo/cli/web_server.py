@@ -1,4 +1,9 @@
-"""A local HTTP server for the browser pages; it accepts only requests from this machine."""
+"""A local HTTP server for the browser pages; it answers only those who know its address.
+
+Every account of a machine can reach its ports, so the address holds a secret. That is a part of
+the path and no cookie, since a browser sends a cookie to all ports of a host. Pages therefore ask
+for relative paths, such as ``state``.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +11,8 @@ import contextlib
 import json
 import os
 import re
+import secrets
+import tempfile
 import webbrowser
 from collections.abc import Callable
 from http import HTTPStatus
@@ -16,17 +23,53 @@ from typing import Any
 from zoo.cli.output import notice
 
 PNG_SIGNATURE = b"\x89PNG"
-INCLUDE = re.compile(rb"<!-- include ([\w.]+) -->")
+INCLUDE = re.compile(rb"<!-- include ([\w./]+) -->")
 
 
-def create_server(
-    page: Path, handler: Callable[[str, Any], Any], port: int = 0
-) -> ThreadingHTTPServer:
+class PageServer(ThreadingHTTPServer):
+    """The server of one page, on localhost."""
+
+    allow_reuse_address = os.name != "nt"  # Windows would let it share a port that is in use
+
+    def __init__(self, port: int, handler: type[BaseHTTPRequestHandler]) -> None:
+        self.secret = secrets.token_hex(16)
+        self.launch_file: Path | None = None
+        super().__init__(("127.0.0.1", port), handler)
+
+    @property
+    def address(self) -> str:
+        """The URL of the page, with its secret."""
+        return f"http://127.0.0.1:{self.server_port}/{self.secret}/"
+
+    def open_browser(self) -> None:
+        """Show the page by way of a file that only the user can read.
+
+        The address itself would stand in the browser's command line, which all accounts can list.
+        The file is in the home folder, since a browser from a snap can read no other.
+        """
+        with tempfile.NamedTemporaryFile(
+            "w", prefix="keypoint-zoo-", suffix=".html", dir=Path.home(), delete=False
+        ) as file:
+            self.launch_file = Path(file.name)
+            file.write(f'<meta http-equiv="refresh" content="0; url={self.address}">')
+        webbrowser.open(self.launch_file.as_uri())
+
+    def remove_launch_file(self) -> None:
+        """Delete the file of `open_browser`, if there is one."""
+        if self.launch_file is not None:
+            self.launch_file.unlink(missing_ok=True)
+
+    def server_close(self) -> None:
+        self.remove_launch_file()
+        super().server_close()
+
+
+def create_server(page: Path, handler: Callable[[str, Any], Any], port: int = 0) -> PageServer:
     """Return a server for a page, bound to localhost but not yet running.
 
     Args:
-        page: the HTML file. ``<!-- include NAME -->`` in it stands for the file NAME beside it.
-        handler: called with a request's path and its JSON body, or None without a body. Returns
+        page: the HTML file. ``<!-- include NAME -->`` in it stands for the file at that path.
+        handler: called with a request's path after the secret, and its JSON body or None. Returns
             an encoded image or a JSON value. A LookupError becomes status 404; a ValueError,
             TypeError or OSError becomes status 400 with its message.
         port: 0 for any free port, which ``server_port`` then holds.
@@ -36,17 +79,16 @@ def create_server(
     """
 
     class Handler(BaseHTTPRequestHandler):
+        server: PageServer
+
         def do_GET(self) -> None:
             if self.path == "/":
+                self.server.remove_launch_file()
                 self._send("text/html; charset=utf-8", _read_page(page))
             else:
                 self._dispatch(None)
 
         def do_POST(self) -> None:
-            # prevents CSRF: another site cannot send this type without a CORS preflight
-            if self.headers["Content-Type"] != "application/json":
-                self.send_error(HTTPStatus.NOT_FOUND)
-                return
             self._dispatch(self.rfile.read(int(self.headers["Content-Length"] or 0)))
 
         def _dispatch(self, body: bytes | None) -> None:
@@ -76,36 +118,31 @@ def create_server(
         def parse_request(self) -> bool:
             if not super().parse_request():
                 return False
-            # prevents DNS rebinding, by which another site could read the images
-            host = self.headers["Host"] or ""
-            # A browser names the site that sends a request; other programs name none.
-            is_own = self.headers["Origin"] in (None, f"http://{host}")
-            if is_own and host.rpartition(":")[0] in ("127.0.0.1", "localhost"):
+            secret, slash, rest = self.path.removeprefix("/").partition("/")
+            if slash and secrets.compare_digest(secret.encode(), self.server.secret.encode()):
+                self.path = f"/{rest}"
                 return True
-            self.send_error(HTTPStatus.FORBIDDEN)
+            advice = "Open the whole address that the command has printed, with its last slash"
+            self.send_error(HTTPStatus.FORBIDDEN, explain=advice)
             return False
 
         def log_message(self, *_: Any) -> None:
             pass
 
-    class Server(ThreadingHTTPServer):
-        allow_reuse_address = os.name != "nt"  # Windows would let it share a port that is in use
-
-    return Server(("127.0.0.1", port), Handler)
+    return PageServer(port, Handler)
 
 
 def _read_page(page: Path) -> bytes:
     return INCLUDE.sub(
-        lambda name: page.with_name(name[1].decode()).read_bytes(), page.read_bytes()
+        lambda name: (page.parent / name[1].decode()).read_bytes(), page.read_bytes()
     )
 
 
-def run_server(server: ThreadingHTTPServer, *, browser: bool) -> None:
+def run_server(server: PageServer, *, browser: bool) -> None:
     """Run a server until Ctrl-C; print its address, and open it in the browser if wanted."""
-    with server:
-        address = f"http://127.0.0.1:{server.server_port}/"
-        notice(f"{address}  (Ctrl-C when you have finished)")
+    with server, contextlib.suppress(KeyboardInterrupt):
+        notice(f"{server.address}  (Ctrl-C when you have finished)")
         if browser:
-            webbrowser.open(address)
-        with contextlib.suppress(KeyboardInterrupt):
-            server.serve_forever()
+            with contextlib.suppress(OSError):  # without a home folder, the printed address serves
+                server.open_browser()
+        server.serve_forever()

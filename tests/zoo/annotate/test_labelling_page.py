@@ -1,11 +1,8 @@
 """Keypoints are placed on a page, and saved in pixels of the recording."""
 
 import csv
-import json
 import shutil
 import subprocess
-import threading
-from http.client import HTTPConnection
 
 import cv2
 import numpy as np
@@ -106,35 +103,14 @@ def test_points_of_a_near_frame_are_followed(data):
     assert not session.get_points(0, 20)["guess"]
 
 
-def test_the_page_answers_only_itself(data):
+def test_a_bad_request_gets_a_message_and_saves_nothing(data):
     session = AnnotationSession(data, NAMES)
-    with create_server(PAGE, session.handle_request) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-
-        def ask(method, path, body=None, **headers):
-            connection = HTTPConnection("127.0.0.1", server.server_port, timeout=30)
-            connection.request(method, path, body, headers)
-            answer = connection.getresponse()
-            return answer.status, answer.read()
-
-        assert b"Place keypoints" in ask("GET", "/")[1]
-        assert json.loads(ask("GET", "/state")[1])["names"] == list(NAMES)
-        encoded = np.frombuffer(ask("GET", "/image/0/3")[1], np.uint8)
-        assert cv2.imdecode(encoded, 1).shape == (512, 512, 3)
-        assert ask("GET", "/state", Host="evil.example")[0] == 403
-        headers_json = {"Content-Type": "application/json"}
-        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]")[0] == 404  # a form of another site
-        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]", **headers_json)[0] == 200
-        for path, body in (
-            ("/points/0/99", "[[0, 0], null]"),
-            ("/points/0/3", "[[0, 0]]"),
-            ("/points/0/3", "nonsense"),
-        ):
-            status, error_text = ask("POST", path, body, **headers_json)
-            assert status == 400
-            assert json.loads(error_text)["error"]
-        server.shutdown()
-    assert list(session.points) == [(0, 3)]
+    for path, body in ("/points/0/99", [[0, 0], None]), ("/points/0/3", [[0, 0]]):
+        with pytest.raises(ValueError, match=r"no such frame|2 points"):
+            session.handle_request(path, body)
+    assert not session.points
+    encoded = np.frombuffer(session.handle_request("/image/0/3", None), np.uint8)
+    assert cv2.imdecode(encoded, 1).shape == (512, 512, 3)
 
 
 @pytest.mark.slow
@@ -267,9 +243,9 @@ def test_the_page_says_what_to_do_if_annotate_has_ended(data):
             page.reload()
         page.route("**/{points,image}/**", lambda route: route.abort())
         page.click("#next")
-        page.wait_for_selector("#status:text-matches('^annotate does not answer')")
+        page.wait_for_selector("#status:text-matches('^The command does not answer')")
         page.click("canvas")
-        page.wait_for_selector("#status:has-text('is not saved: annotate does not answer')")
+        page.wait_for_selector("#status:has-text('is not saved: The command does not answer')")
 
 
 @pytest.mark.slow

@@ -1,8 +1,5 @@
 """Edits of several tabs, processes and programs to one set of labels are all kept."""
 
-import threading
-from http.client import HTTPConnection
-
 import numpy as np
 import pytest
 
@@ -53,21 +50,6 @@ def test_two_processes_and_a_spreadsheet_keep_each_others_labels(data):
     assert saved.names == ("body", "tip")
     assert [int(name[-6:]) for name in saved.files] == [0, 1, 2, 5, 9]
     np.testing.assert_allclose(saved.xy[-1], [[70, 60], [90, 80]], atol=0.01)
-
-
-def test_a_request_from_another_site_is_refused(data):
-    session = AnnotationSession(data, NAMES, 1)
-    with create_server(PAGE, session.handle_request) as server:
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        own = f"http://127.0.0.1:{server.server_port}"
-        for origin, status in (("http://other.example", 403), ("null", 403), (own, 200)):
-            assert not session.points
-            connection = HTTPConnection("127.0.0.1", server.server_port, timeout=30)
-            headers = {"Content-Type": "application/json", "Origin": origin}
-            connection.request("POST", "/points/0/3", "[[0.5, 0.5], null]", headers)
-            assert connection.getresponse().status == status
-            connection.close()
-        server.shutdown()
 
 
 @pytest.mark.exhaustive
