@@ -21,6 +21,7 @@ from components.data.formats.regions import (
     RegionsContent,
     parse_regions,
     read_regions,
+    require_regions,
 )
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
@@ -601,7 +602,9 @@ def _load_regions(given: str | RegionsContent, autocrop: bool) -> Regions:
             "regions say where to crop, and autocrop=false stores whole frames. Leave one out; a "
             "model that has learned from whole frames can still predict with --regions."
         )
-    regions = read_regions(given) if isinstance(given, str) else parse_regions(given)
+    regions = require_regions(
+        read_regions(given) if isinstance(given, str) else parse_regions(given)
+    )
     if any(f"/{region.name}/" == INSTANCE_CLIPS for region in regions.regions):
         raise ValueError(f"a set has its own clips called {INSTANCE_CLIPS}. Rename that region.")
     return regions

@@ -6,5 +6,6 @@ nothing here serves a program or a config file that was written for an earlier r
 - ``configs``: resolved configs and architectures, with the former defaults of ``defaults``.
 - ``runs`` and ``training_state``: the record, the framing and the optimizer of a checkpoint.
 - ``sets`` and ``folders``: prepared sets, and the folders of ``fit``, ``compare`` and others.
+- ``results``: what was recorded beside a result of ``predict``.
 - ``former_configs``: the shipped configs that stored packages name.
 """

@@ -581,7 +581,7 @@ def test_annotate_with_a_model(gpus, inputs):
 
 def test_annotate_suggests_points(gpus, tmp_path):
     with closing(AnnotationSession(prepare_walk(tmp_path), NAMES, 2)) as session:
-        session.set_points(0, 0, page_points(session, 0, 0))
+        session.set_instances(0, 0, [page_points(session, 0, 0)])
     requests, words = [("/suggestions/0/59", None)], ["annotate", "set"]
     [answer] = on_second_gpu(gpus, tmp_path, requests, *words, function=serve_page).result
     assert (len(answer["points"]), answer["note"]) == (len(NAMES), "")

@@ -104,7 +104,7 @@ class Training:
             self.pages = [AnnotationSession("set", num_frames=1) for _ in range(2)]
         t = self.rng.randrange(12)
         self.in_pages[t] = self.clicked(t)
-        self.rng.choice(self.pages).set_points(0, t, (self.in_pages[t] + 0.5) / (250, 140))
+        self.rng.choice(self.pages).set_instances(0, t, [(self.in_pages[t] + 0.5) / (250, 140)])
 
     def kill_fit(self):
         run_until_killed(self.words(self.out), self.rng.randrange(60))
@@ -174,7 +174,7 @@ class Proofreading:
             results = ResultFiles(self.TABLE)
         except (ValueError, FileNotFoundError):  # after a kill; the message says to predict again
             return
-        results.save(results.tracks.swapped(0, 1, self.rng.randrange(1, 5)))
+        results.swap(0, 1, self.rng.randrange(1, 5))
         self.corrected = results.tracks.xy
 
     def check(self):

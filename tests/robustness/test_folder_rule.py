@@ -368,7 +368,7 @@ def test_annotate_and_predict_take_turns(run):
     results, before = ResultFiles("out/clip_landmarks.csv"), read_out()
     with predict.OutputFolder(Path("out"), ()).claim("clip"):
         with pytest.raises(ConfigError, match="another command is writing"):
-            results.save(results.tracks.swapped(0, 1, 2))
+            results.swap(0, 1, 2)
         assert read_out().items() >= before.items()
         # another recording in the same folder
         assert run("predict colours in/photos --out out")[0] == OK

@@ -23,9 +23,9 @@ def opened(server):
 
     wrong = []
     with server, sync_playwright() as tool:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         window = tool.chromium.launch(executable_path=browser)
-        page = window.new_page(viewport={"width": 1000, "height": 800})
+        page = window.new_context(viewport={"width": 1000, "height": 800}).new_page()
         page.set_default_timeout(120_000)
         page.on("pageerror", lambda error: wrong.append(str(error)))
         page.goto(server.address)
@@ -35,3 +35,17 @@ def opened(server):
         assert wrong == []
         window.close()
         server.shutdown()
+
+
+def locate(page, fractions):
+    """Return where the labelling page shows a place of its frame, in pixels of the window."""
+    box = page.locator("canvas").bounding_box()
+    x, y, width = page.evaluate("p => [...toCanvas(p), canvas.width]", list(map(float, fractions)))
+    return box["x"] + x * box["width"] / width, box["y"] + y * box["width"] / width
+
+
+def drag(page, start, end):
+    page.mouse.move(*start)
+    page.mouse.down()
+    page.mouse.move(*end, steps=2)
+    page.mouse.up()

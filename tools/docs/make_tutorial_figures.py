@@ -31,7 +31,8 @@ from PIL import Image
 
 from components.data.media.frame_iterators import iter_video_frames
 from components.visualization.landmarks import make_palette
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main as run_command
 from zoo.cli.web_server import create_server
 

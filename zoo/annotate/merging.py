@@ -6,6 +6,7 @@ import numpy as np
 
 from registry.assignment import match
 from registry.type_aliases import Array
+from zoo.annotate.page_points import only_placed
 
 MAX_DISTANCE = 0.03  # between two copies of one animal; the frame is 2 wide
 ROUNDING = 2e-3  # of a point that has been written to the table and read again
@@ -14,7 +15,7 @@ ROUNDING = 2e-3  # of a point that has been written to the table and read again
 def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> Array:
     """Apply to the saved instances of a frame the changes that lead from ``base`` to ``edited``.
 
-    Only the points that the edit has placed, moved or removed are changed. An animal that it has
+    Only the points that the edit has placed, moved or hidden are changed. An animal that it has
     deleted stays if someone else has changed it since.
 
     Args:
@@ -23,7 +24,7 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
         is_single: whether the set shows one animal, so that all its points belong together.
 
     Shapes:
-        three of (N, J, 2), each with its own N and NaN for a missing point -> (N, J, 2)
+        three of (N, J, 2), as in `page_points` and each with its own N -> (N, J, 2)
     """
     if base.shape == saved.shape and _is_same(base, saved).all():
         return edited
@@ -44,24 +45,26 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
     twins = _pair(new, saved[new_elsewhere], is_single)
     for index, pose in enumerate(new):
         if index in twins:
-            is_placed = np.isfinite(pose[:, 0])
-            merged[new_elsewhere[twins[index]], is_placed] = pose[is_placed]
+            is_decided = ~np.isnan(pose[:, 0])
+            merged[new_elsewhere[twins[index]], is_decided] = pose[is_decided]
         else:
             added.append(pose)
     merged = np.concatenate((merged, np.reshape(added, (-1, *merged.shape[1:]))))
-    result: Array = merged[np.isfinite(merged).any(axis=(1, 2))]
+    result: Array = merged[~np.isnan(merged).all(axis=(1, 2))]
     return result
 
 
 def _is_same(first: Array, second: Array) -> Array:
-    """Return for each point (..., 2) whether it is in the same place, or missing, in both."""
+    """Return for each point (..., 2) whether it is in the same place or state in both."""
     is_close = np.isclose(first, second, rtol=0, atol=ROUNDING, equal_nan=True)
     return np.asarray(is_close.all(axis=-1))
 
 
 def _pair(first: Array, second: Array, is_single: bool) -> dict[int, int]:
     """Return which instance of ``second`` each of ``first`` is, by their nearest same keypoint."""
-    distances = np.linalg.norm(first[:, None] - second, axis=-1)
+    distances = np.linalg.norm(only_placed(first)[:, None] - only_placed(second), axis=-1)
     nearest = np.fmin.reduce(distances, axis=-1, initial=2 * MAX_DISTANCE)
+    # An animal whose points are all hidden or undecided has no place to be known by.
+    nearest[np.ix_(*(~np.isfinite(each).any(axis=(1, 2)) for each in (first, second)))] = 0
     rows, columns = match(nearest, np.inf if is_single else MAX_DISTANCE)
     return dict(zip(rows.tolist(), columns.tolist()))

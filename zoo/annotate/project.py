@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from itertools import compress
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
 from zoo.annotate.merging import merge_edit
+from zoo.annotate.page_points import from_page, only_placed
 from zoo.fewshot.labels.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
 from zoo.fewshot.labels.label_table import (
     LABELS_FILE,
@@ -32,10 +34,15 @@ from zoo.fewshot.labels.label_table import (
     find_backup,
     frame_name,
     from_normalized,
-    locate_frames,
     write_labels,
 )
-from zoo.fewshot.labels.unchecked import UNCHECKED_FILE, read_unchecked, write_unchecked
+from zoo.fewshot.labels.undecided import (
+    UNDECIDED_FILE,
+    Undecided,
+    read_listed_undecided,
+    read_undecided,
+    write_undecided,
+)
 
 PREVIEW_SIZE_PX = 512
 
@@ -54,8 +61,8 @@ class LabelProject:
         instances: (clip, frame) -> keypoints (N, J, 2) in [-1, 1], NaN where one is missing. Only
             a set of whole frames can have N > 1.
         empty: the frames that are marked as showing no animal; none of them has keypoints.
-        unchecked: labelled frame -> keypoints that were added later, and on some instance have been
-            neither placed nor marked as not visible.
+        undecided: the points that are neither placed nor hidden, of each frame that has any or that
+            has an animal with only hidden points; see `undecided.Undecided`.
         skeleton: pairs of names between which lines are drawn.
         backups: the files to which this session has saved the labels of removed keypoints.
 
@@ -111,13 +118,13 @@ class LabelProject:
         self.backups: list[Path] = []
         placed = {j for xy in self.instances.values() for j in np.isfinite(xy).nonzero()[1]}
         new = {name for j, name in enumerate(self.names) if j not in placed}
-        if len(frames) < MIN_LABELLED_FRAMES:  # so few frames may all hide a point
-            new = set()
-        unchecked = {frame: set(new) for frame in frames}
-        copies = first_copies(self.data, locate_frames(self.data, self.data.labelled))
-        for frame, stored in read_unchecked(self.data, {*frames, *copies}).items():
-            unchecked.setdefault(copies.get(frame, frame), set()).update(stored)
-        self.unchecked = self._still_missing(unchecked)
+        if len(frames) < MIN_LABELLED_FRAMES or (self.file.is_file() and not labels):
+            new = set()  # so few frames may all hide a point, and the page has saved what is open
+        stored = read_undecided(self.data)
+        undecided = {first: stored[f] for f, first in first_copies(self.data, stored).items()}
+        listed = read_listed_undecided(imported, labels) if labels else {}
+        listed = {f: names for f, names in listed.items() if not len(self.data.instances(*f))}
+        self.undecided = self._tidy({frame: [new] for frame in frames} | listed | undecided)
 
     @contextmanager
     def editing(self) -> Iterator[None]:
@@ -145,7 +152,7 @@ class LabelProject:
             if len(other.data.lengths) > len(self.data.lengths):  # prepare has added clips
                 self.data = other.data
             self.names, self.instances, self.empty = other.names, other.instances, other.empty
-            self.unchecked, self._known_content = other.unchecked, content
+            self.undecided, self._known_content = other.undecided, content
             self._edit_order |= dict.fromkeys(other.instances)
             is_outdated = any(name not in self.names for edge in self.skeleton for name in edge)
             if self._skeleton_file.is_file() or is_outdated:
@@ -155,7 +162,7 @@ class LabelProject:
         self._is_editing, self._known_content = False, self._read_files()
 
     def _read_files(self) -> list[bytes | None]:
-        files = map(self.file.with_name, (LABELS_FILE, SKELETON_FILE, UNCHECKED_FILE, EMPTY_FILE))
+        files = map(self.file.with_name, (LABELS_FILE, SKELETON_FILE, UNDECIDED_FILE, EMPTY_FILE))
         return [file.read_bytes() if file.is_file() else None for file in files]
 
     @property
@@ -182,43 +189,43 @@ class LabelProject:
 
     def save_imported(self) -> None:
         """Save what was read from ``labels``; opening a project writes nothing."""
-        imported = self.instances
+        imported, undecided = self.instances, self.undecided
         with self.editing():
             imported = {frame: xy for frame, xy in imported.items() if frame not in self.empty}
             self._save(self.names, {**imported, **self.instances})
+            self._set_undecided(undecided | self.undecided)
             self._set_empty(self.empty | self._imported_empty)
             if self._has_imported_edges:  # the table has no place for them
                 self._set_skeleton(self.skeleton)
 
-    def set_points(
-        self, clip: int, t: int, points: Sequence[Any], unchecked: Iterable[str] = ()
-    ) -> int:
-        """Like `set_instances`, for the ``points`` of a frame's only instance.
+    def get_labels(self, frame: FrameId) -> Array:
+        """Return the animals (N, J, 2) of a frame, with the three states of `page_points`."""
+        placed = self.instances.get(frame, np.empty((0, len(self.names), 2)))
+        undecided = self.undecided.get(frame, [])
+        xy = np.full((max(len(placed), len(undecided)), len(self.names), 2), np.inf)
+        xy[: len(placed)] = np.where(np.isnan(placed), np.inf, placed)
+        for points, names in zip(xy, undecided):
+            points[[name in names for name in self.names]] = np.nan
+        return xy
 
-        Raises:
-            ValueError: as there, or the frame has several instances.
-        """
-        with self.editing():
-            if len(self.instances.get((clip, t), ())) > 1:
-                raise ValueError("this frame has several animals. Reload the page.")
-            return self.set_instances(clip, t, [points], unchecked)
+    @property
+    def unfinished(self) -> list[FrameId]:
+        """The frames in which some points are decided, and others not."""
+        return sorted(frame for frame, animals in self.undecided.items() if any(animals))
 
     def set_instances(
         self,
         clip: int,
         t: int,
         instances: Sequence[Sequence[Any]],
-        unchecked: Iterable[str] = (),
         base: Sequence[Sequence[Any]] | None = None,
         empty: bool | None = None,
     ) -> int:
-        """Replace a frame's instances and save the file; those without a keypoint are left out.
+        """Replace a frame's instances and save the file; wholly undecided ones are left out.
 
         Args:
             clip, t: the frame.
-            instances: for each, [x, y] per keypoint as fractions of width and height, or None.
-            unchecked: names of missing keypoints that are yet to be looked for. The other missing
-                ones are hidden.
+            instances: as the page sends them; see `page_points`.
             base: the instances that the edit began with. If given, only what it has changed is
                 saved, so that what others have saved in this frame meanwhile is kept.
             empty: whether to mark the frame as showing no animal, or to take that mark off. With
@@ -233,33 +240,25 @@ class LabelProject:
         """
         self._check_frame(clip, t)
         with self.editing():
-            xy = self._from_page(instances)
+            xy = from_page(instances, len(self.names))
             if base is not None:
-                saved = self.instances.get((clip, t), xy[:0])
-                is_single = not self.has_several_instances
-                xy = merge_edit(self._from_page(base), xy, saved, is_single=is_single)
+                before, saved = from_page(base, len(self.names)), self.get_labels((clip, t))
+                xy = merge_edit(before, xy, saved, is_single=not self.has_several_instances)
+            xy = xy[~np.isnan(xy).all(axis=(1, 2))]
+            xy = xy[np.argsort(~np.isfinite(xy).any(axis=(1, 2)), kind="stable")]
             self._check_count((clip, t), len(xy))
             has_points = np.isfinite(xy).any()
             if empty and has_points:
                 raise ValueError("it has points that were placed elsewhere, so it is not empty.")
             if has_points or (clip, t) in self.instances:  # a mark alone needs no table
-                self._save(self.names, {**self.instances, (clip, t): xy})
+                self._save(self.names, {**self.instances, (clip, t): only_placed(xy)})
             if empty is not None:
                 self._set_empty(self.empty | {(clip, t)} if empty else self.empty - {(clip, t)})
-            self._set_unchecked({**self.unchecked, (clip, t): set(unchecked)})
+            names = [set(compress(self.names, np.isnan(points[:, 0]))) for points in xy]
+            self._set_undecided({**self.undecided, (clip, t): names})
             self._edit_order.pop((clip, t), None)
             self._edit_order[clip, t] = None
         return len(self.instances)
-
-    def _from_page(self, instances: Sequence[Sequence[Any]]) -> Array:
-        """Convert the page's fractions of width and height to keypoints (N, J, 2) in [-1, 1]."""
-        rows = [
-            [(np.nan, np.nan) if p is None else (float(p[0]), float(p[1])) for p in points]
-            for points in instances
-        ]
-        if any(len(row) != len(self.names) or np.isinf(row).any() for row in rows):
-            raise ValueError(f"a frame has {len(self.names)} points for each animal")
-        return 2 * np.array(rows, np.float64).reshape(-1, len(self.names), 2) - 1
 
     def add_point(self, name: str) -> str:
         """Add a keypoint, with the labels that it had if it was removed; return what was done.
@@ -283,7 +282,8 @@ class LabelProject:
                     message += f" Left out: {num_left} of animals that were deleted or moved since."
             self._save((*self.names, name), instances | restored)
             self._edit_order |= dict.fromkeys(restored)
-            self._set_unchecked({f: {name, *self.unchecked.get(f, ())} for f in self.instances})
+            undecided = {frame: [set[str]()] for frame in self.instances} | self.undecided
+            self._set_undecided({f: [{name, *each} for each in v] for f, v in undecided.items()})
             return message
 
     def _restore(self, backup: Path) -> tuple[dict[FrameId, Array], int]:
@@ -310,8 +310,11 @@ class LabelProject:
             new = {name: self._check_new_name(new_name)}
             skeleton = [(new.get(a, a), new.get(b, b)) for a, b in self.skeleton]
             self._save([new.get(each, each) for each in self.names], self.instances)
-            self._set_unchecked(
-                {f: {new.get(each, each) for each in names} for f, names in self.unchecked.items()}
+            self._set_undecided(
+                {
+                    frame: [{new.get(each, each) for each in names} for names in animals]
+                    for frame, animals in self.undecided.items()
+                }
             )
             if skeleton != self.skeleton:
                 self._set_skeleton(skeleton)
@@ -333,8 +336,13 @@ class LabelProject:
                 self.backups.append(back_up_point(self.data, self.names, index, labels))
                 message += f" Its labels are in {self.backups[-1]}; add it again to get them back."
             instances = {f: np.delete(xy, index, axis=1) for f, xy in self.instances.items()}
+            undecided = {  # without the animals that had only this point
+                frame: list(compress(animals, np.isfinite(instances[frame]).any(axis=(1, 2))))
+                for frame, animals in self.undecided.items()
+                if frame in instances
+            }
             self._save([each for each in self.names if each != name], instances)
-            self._set_unchecked(self.unchecked)
+            self._set_undecided(self.undecided | undecided)
             if any(name in edge for edge in self.skeleton):
                 self._set_skeleton([edge for edge in self.skeleton if name not in edge])
             return message
@@ -369,18 +377,24 @@ class LabelProject:
             raise ValueError(f"there is already a point {name}. Choose another name.")
         return name
 
-    def _still_missing(self, names: Mapping[FrameId, set[str]]) -> dict[FrameId, set[str]]:
-        """Return, by labelled frame, those of the names that some instance lacks."""
-        missing = {
-            frame: {n for n, x in zip(self.names, xy[..., 0].T) if np.isnan(x).any()} & names[frame]
-            for frame, xy in self.instances.items()
-            if frame in names
-        }
-        return {frame: each for frame, each in missing.items() if each}
+    def _tidy(self, undecided: Undecided) -> Undecided:
+        """Return an entry for each animal, without the points that are placed or do not exist."""
+        tidied = {}
+        for frame, animals in undecided.items():
+            placed = self.instances.get(frame, ())
+            if len(animals) < len(placed):  # one entry for all, or the table was edited elsewhere
+                animals = [set[str]().union(*animals)] * len(placed)
+            missing = (compress(self.names, np.isnan(points[:, 0])) for points in placed)
+            kept = [names.intersection(each) for names, each in zip(animals, missing)]
+            unplaced = (names & {*self.names} for names in animals[len(placed) :])
+            kept += [names for names in unplaced if len(names) < len(self.names)]
+            if (any(kept) or len(kept) > len(placed)) and frame not in self.empty:
+                tidied[frame] = kept
+        return tidied
 
-    def _set_unchecked(self, names: Mapping[FrameId, set[str]]) -> None:
-        self.unchecked = self._still_missing(names)
-        write_unchecked(self.data, self.unchecked)
+    def _set_undecided(self, undecided: Undecided) -> None:
+        self.undecided = self._tidy(undecided)
+        write_undecided(self.data, self.undecided)
 
     def _set_empty(self, frames: set[FrameId]) -> None:
         """Save the marks of those of the frames that have no keypoints."""

@@ -1,4 +1,4 @@
-"""The server side of the page on which regions, such as arenas, are drawn on a recording."""
+"""The server side of the page on which regions and zones are drawn on a recording."""
 
 from __future__ import annotations
 
@@ -58,18 +58,20 @@ class RegionSession(SerialSession):
             case ["state"], None:
                 revision = self._get_revision()
                 self._load()
+                content = self.regions.to_dict() if self.regions else {}
                 return {
                     "file": str(self.file),
                     "size": self._size,
                     "frames": len(self._images),
                     "captions": self._captions,
-                    "regions": self.regions.to_dict()["regions"] if self.regions else [],
+                    "regions": content.get("regions", []),
+                    "zones": content.get("zones", []),
                     "revision": revision,
                 }
             case ["image", index], None if index.isdecimal():
                 return self._images[int(index)]
-            case ["regions"], {"revision": str(revision), "regions": list(entries)}:
-                return {"revision": self._save(entries, revision)}
+            case ["regions"], {"revision": str(revision), "regions": list(regions)}:
+                return {"revision": self._save(regions, body.get("zones", []), revision)}
         raise LookupError(path)
 
     def _get_revision(self) -> str:
@@ -81,10 +83,10 @@ class RegionSession(SerialSession):
         if self.regions is not None:
             self.regions.check_size(self._size, self._path)
 
-    def _save(self, entries: list[Any], revision: str) -> str:
-        """Replace the file that the page has seen, or remove it with its last region."""
+    def _save(self, entries: list[Any], zones: list[Any], revision: str) -> str:
+        """Replace the file that the page has seen, or remove it with its last shape."""
         content = {"width": self._size[0], "height": self._size[1], "regions": entries}
-        regions = parse_regions(content) if entries else None
+        regions = parse_regions({**content, "zones": zones}) if entries or zones else None
         with claim_file(self.file, inputs=[self._path], wait=True):
             if revision != self._get_revision():
                 raise ValueError(f"'{self.file}' was changed elsewhere. Reload this page.")

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import threading
 from abc import ABC, abstractmethod
+from pathlib import Path
 from typing import Any
 
 import cv2
 from numpy.typing import NDArray
+
+PAGE = Path(__file__).with_name("page.html")  # for prepared sets and for results
 
 
 class SerialSession(ABC):

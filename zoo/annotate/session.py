@@ -21,6 +21,7 @@ from registry.runtime.threads import take_turns
 from registry.type_aliases import Array
 from zoo.annotate.frame_selection import select_frames
 from zoo.annotate.instances import track_instances
+from zoo.annotate.page_points import to_page
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
 from zoo.annotate.serving import encode_jpeg
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
@@ -30,7 +31,6 @@ from zoo.fewshot.labels.next_frame import read_next_frame
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 
-PAGE = Path(__file__).with_name("page.html")
 MAX_TRACKING_FRAMES = 60  # over which placed keypoints are propagated
 PREFER_TRACKING_FRAMES = 3  # this near to a labelled frame, feature matching does not replace it
 NO_MATCHING_NOTE = (
@@ -41,9 +41,6 @@ NO_DETECTOR_NOTE = (
     "This model finds one animal in a crop, so its points are not shown. Run fit on this set for "
     "one that finds several."
 )
-
-# [x, y] per keypoint, as fractions of the frame's width and height; None where it is missing
-PagePoints = list[list[float] | None]
 
 
 class AnnotationSession(LabelProject):
@@ -120,12 +117,9 @@ class AnnotationSession(LabelProject):
         """Answer the page; see zoo/cli/web_server.py.
 
         The paths are ``/state``, ``/{image,detail,points,suggestions}/CLIP/T`` and
-        ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` replaces that frame's
-        keypoints: their list, or ``points`` (or ``instances``, a list of such lists) with the
-        ``names`` that the sender knows and those that are ``unchecked``. With ``base``, the
-        instances that the sender last knew, it is merged instead, and ``empty`` beside
-        ``instances`` sets or clears the frame's mark. One sent to ``/keypoints`` lists the
-        arguments, and gets the new state with a ``message``.
+        ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` has the ``names``
+        that the sender knows, and the arguments of `set_instances`. One sent to ``/keypoints``
+        lists the arguments, and gets the new state with a ``message``.
         """
         if path == "/state" or path.startswith("/points/"):
             self.refresh()
@@ -149,26 +143,18 @@ class AnnotationSession(LabelProject):
         if resource == "suggestions":
             return self.get_suggestions(*frame)
         if resource == "points":
-            if isinstance(body, dict):
-                with self.editing():
-                    if body.get("names") != list(self.names):
-                        raise ValueError("the points were changed elsewhere. Reload the page.")
-                    points, unchecked = body.get("points", ()), body.get("unchecked", ())
-                    if "instances" in body:
-                        instances, base = body["instances"], body.get("base")
-                        empty = body.get("empty")
-                        self.set_instances(*frame, instances, unchecked, base, empty)
-                        return {"frames": len(self.instances)}
-                    return {"frames": self.set_points(*frame, points, unchecked)}
             if body is not None:
-                return {"frames": self.set_points(*frame, body)}
+                with self.editing():
+                    if body["names"] != list(self.names):
+                        raise ValueError("the points were changed elsewhere. Reload the page.")
+                    arguments = body["instances"], body.get("base"), body.get("empty")
+                    return {"frames": self.set_instances(*frame, *arguments)}
             self._check_frame(*frame)
             with self._store_lock:
                 size = self.data.size(*frame).tolist()  # previews are served as squares
-                unchecked = sorted(self.unchecked.get(frame, ()))
                 recorded = _recorded_part(self.data, *frame)
-            landmarks = _to_page_points(self._predict(*frame)[0][0]) if self.discovered else []
-            details = {"landmarks": landmarks, "size": size, "unchecked": unchecked}
+            landmarks = to_page(self._predict(*frame)[0])[0] if self.discovered else []
+            details = {"landmarks": landmarks, "size": size}
             details |= {"recorded": recorded, "empty": frame in self.empty}
             details["note"] = NO_DETECTOR_NOTE if self._model_needs_crops else ""
             if causes := [suspect.cause for suspect in self.suspects.get(frame, ())]:
@@ -192,6 +178,7 @@ class AnnotationSession(LabelProject):
         """The keypoint names, skeleton, clips and frames that the page starts with."""
         with self._store_lock:
             return {
+                "file": str(self.file.absolute()),
                 "names": self.names,
                 "edges": [[self.names.index(name) for name in edge] for edge in self.skeleton],
                 "clips": [
@@ -200,36 +187,29 @@ class AnnotationSession(LabelProject):
                 ],
                 "proposed": [
                     *self._first,
-                    *sorted({*self.proposed, *self.unchecked} - {*self._first}),
+                    *sorted({*self.proposed, *self.undecided} - {*self._first}),
                 ],
                 "suspects": list(self.suspects),
-                "labelled": sorted(self.instances),
+                "labelled": sorted({*self.instances, *self.undecided}),
                 "empty": sorted(self.empty),
-                "incomplete": sorted(self.unchecked),
+                "unfinished": self.unfinished,
                 "whole_frames": self.data.has_whole_frames,
                 "model": self.model is not None,
                 "matching": self._suggester is not None,
             }
 
     def get_points(self, clip: int, t: int) -> dict[str, Any]:
-        """Return a frame's ``instances``, and whether they are a ``guess`` rather than labels.
+        """Return a frame's labels as ``instances``, or else a guess as ``suggested``.
 
         The guess is the model's prediction or, without a model, tracked by optical flow from the
-        nearest labelled frame; a frame that is marked as empty gets none. There is at least one
-        instance, possibly without points. ``points`` is the only one, or None if there are several.
-        A model's guess also says which points of each instance are ``unsure``.
+        nearest labelled frame; a frame that is marked as empty gets none. A model's guess also says
+        which points of each instance are ``unsure``.
         """
-        xy = self.instances.get((clip, t))
-        is_guess = xy is None
-        scores = None
-        if xy is None:
-            xy, scores = self._guess(clip, t)
-        instances = [_to_page_points(each) for each in xy] or [[None] * len(self.names)]
-        points = instances[0] if len(instances) == 1 else None
-        answer = {"instances": instances, "points": points, "guess": is_guess and len(xy) > 0}
-        if scores is not None:
-            answer["unsure"] = (scores < UNSURE_SCORE).tolist()
-        return answer
+        if len(labels := self.get_labels((clip, t))):
+            return {"instances": to_page(labels), "suggested": [], "unsure": []}
+        xy, scores = self._guess(clip, t)
+        unsure = [] if scores is None else (scores < UNSURE_SCORE).tolist()
+        return {"instances": [], "suggested": to_page(xy), "unsure": unsure}
 
     def _guess(self, clip: int, t: int) -> tuple[Array, Array | None]:
         """Return guessed keypoints (N, J, 2) in [-1, 1], and a model's scores; N may be 0."""
@@ -276,13 +256,13 @@ class AnnotationSession(LabelProject):
                 return {"points": None, "pending": False, "note": NO_MATCHING_NOTE}
             labels = {f: self.instances[f][0] for f in self._edit_order if f in self.instances}
             if self._suggester is not None:
-                done = (labels.keys() - self.unchecked.keys()) | self.empty
+                done = (labels.keys() - set(self.unfinished)) | self.empty
                 upcoming = [f for f in self.proposed if f > (clip, t) and f not in done][:2]
                 answer = self._suggester.suggest((clip, t), self.names, labels, upcoming)
         is_tracked = (clip, t) not in labels and any(
             c == clip and abs(i - t) <= PREFER_TRACKING_FRAMES for c, i in labels
         )
-        points = None if answer.points is None or is_tracked else _to_page_points(answer.points)
+        points = None if answer.points is None or is_tracked else to_page(answer.points[None])[0]
         return {"points": points, "pending": answer.pending, "note": answer.note}
 
     def _check_editable(self) -> None:
@@ -316,7 +296,3 @@ def _read_suspects(model: str) -> list[SuspectLabel]:
     path = Path(str(model).removeprefix("dir:"))
     is_inside = path.name in ("small", "large", "ridge") or path.suffix == ".pth"
     return read_suspects(path) or (read_suspects(path.parent) if is_inside else [])
-
-
-def _to_page_points(xy: Array) -> PagePoints:
-    return [None if np.isnan(point).any() else ((point + 1) / 2).tolist() for point in xy]

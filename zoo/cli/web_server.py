@@ -70,8 +70,8 @@ def create_server(page: Path, handler: Callable[[str, Any], Any], port: int = 0)
     Args:
         page: the HTML file. ``<!-- include NAME -->`` in it stands for the file at that path.
         handler: called with a request's path after the secret, and its JSON body or None. Returns
-            an encoded image or a JSON value. A LookupError becomes status 404; a ValueError,
-            TypeError or OSError becomes status 400 with its message.
+            an encoded image or a JSON value. A LookupError becomes status 404. A ValueError or
+            TypeError becomes status 400 with its message, and an OSError, which may pass, 503.
         port: 0 for any free port, which ``server_port`` then holds.
 
     Raises:
@@ -98,7 +98,9 @@ def create_server(page: Path, handler: Callable[[str, Any], Any], port: int = 0)
                 self.send_error(HTTPStatus.NOT_FOUND)
             except (ValueError, TypeError, OSError) as error:
                 payload = json.dumps({"error": str(error)}).encode()
-                self._send("application/json", payload, HTTPStatus.BAD_REQUEST)
+                may_pass = isinstance(error, OSError)
+                status = HTTPStatus.SERVICE_UNAVAILABLE if may_pass else HTTPStatus.BAD_REQUEST
+                self._send("application/json", payload, status)
             else:
                 if isinstance(result, bytes):
                     content_type = "image/png" if result.startswith(PNG_SIGNATURE) else "image/jpeg"

@@ -1,12 +1,12 @@
-"""Place keypoints on frames of a prepared dataset, in your browser.
+"""Place keypoints, correct a result, or draw arenas and zones, in your browser.
 
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
 
 The page proposes frames that differ from each other, of recordings without
-labels first. Click on each body part, and leave a point empty only if it is
-hidden. Every click is saved to DATA/points.csv, in DeepLabCut's layout and in
-pixels of the recording. After the first frame, the page suggests points with
-the network DINOv2-small, which is downloaded once (88 MB).
+labels first. Click on each body part, or press X if it is hidden. Every click
+is saved to DATA/points.csv, in DeepLabCut's layout and in pixels of the
+recording. After the first frame, the page suggests points with the network
+DINOv2-small, which is downloaded once (88 MB).
 
 Press E to mark a frame that shows no animal; the marks go to DATA/empty.json.
 You can add, rename and remove points in the page. To label several animals in
@@ -18,14 +18,16 @@ scores too low. A model trained without labels shows its landmarks, to click on.
 
   keypoint-zoo annotate results/clip_landmarks.csv
 
-Given a result of `keypoint-zoo predict` with several individuals, the page
-lists the moments of doubtful identity, and swaps two individuals from a frame
-onwards. Every swap is saved to all result files of that recording.
+Given a result of `keypoint-zoo predict`, the page shows its doubtful frames
+first. Drag, hide or add points, or swap two individuals from a frame onwards.
+Every change reaches all formats of the result, and outlasts a new `predict`.
+At the end, a line tells how to make labels of the corrected frames.
 
   keypoint-zoo annotate clip.mp4 --regions rig.yaml
 
 Given a recording and --regions, the page lets you draw regions, such as the
-arenas under one camera. It saves them to that file, for `predict --regions`.
+arenas under one camera, and zones in them. It saves them to that file, for
+`predict --regions`.
 
 No image or label leaves this machine. Press Ctrl-C when you have finished.
 """
@@ -34,11 +36,22 @@ from __future__ import annotations
 
 import argparse
 import itertools
+import os
+import zlib
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, notice
+
+if TYPE_CHECKING:
+    from zoo.results.result_files import ResultFiles
+
+USUAL_PORTS = range(20_000, 30_000)  # below those that systems hand out
+
+Serve = Callable[[Path, Any, Path], None]
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -46,7 +59,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "data",
         metavar="DATA",
-        help="dataset made by `keypoint-zoo prepare`, or NAME_landmarks.csv of `predict`; "
+        help="dataset made by `keypoint-zoo prepare`, or a result of `predict`; "
         "with --regions, a recording",
     )
     parser.add_argument(
@@ -65,9 +78,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--frames",
         type=int,
-        default=10,
         metavar="N",
-        help="number of frames to propose (default: 10)",
+        help="number of frames to propose (default: 10, or up to 50 of a result)",
     )
     parser.add_argument(
         "--video", metavar="PATH", help="the video or folder of a result, if it has been moved"
@@ -75,9 +87,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--regions", metavar="FILE", help="draw regions on a recording, and save them to this file"
     )
-    parser.add_argument(
-        "--port", type=int, default=0, help="port of the page; default: any free port"
-    )
+    parser.add_argument("--port", type=int, default=0, help="port of the page; default: a free one")
     parser.add_argument(
         "--no-browser", action="store_true", help="only print the address of the page"
     )
@@ -89,7 +99,7 @@ def run(
     points: str,
     labels: str | None,
     model: str | None,
-    frames: int,
+    frames: int | None,
     port: int,
     no_browser: bool,
     device: str | None = None,
@@ -97,26 +107,22 @@ def run(
     regions: str | None = None,
 ) -> CommandResult:
     """Run the command."""
+    given = {"points": points or None, "labels": labels, "model": model, "device": device}
+    serve = partial(_serve, port=port, browser=not no_browser)
     if regions is not None:
-        if points or labels or model or video:
-            raise UsageError(
-                "--regions only draws regions. Leave out --points, --labels, --model and --video."
-            )
-        return _draw_regions(data, regions, port, no_browser)
-    if Path(data).suffix.lower() == ".csv" and not Path(data).is_dir():
-        if points or labels or model:
-            raise UsageError(
-                f"--points, --labels and --model are for a dataset, and '{data}' is a table. Leave "
-                "them out, or give the folder that `keypoint-zoo prepare` made."
-            )
-        return _proofread(data, video, port, no_browser)
-    if video is not None:
-        raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
+        _refuse({**given, "frames": frames, "video": video}, "--regions only draws regions")
+        return _draw_regions(data, regions, serve)
+    if frames is not None and frames < 0:
+        raise UsageError(f"--frames must be a number of frames, not {frames}.")
+    if _is_result(Path(data)):
+        _refuse(given, f"'{data}' is a result, and not a set that `keypoint-zoo prepare` made")
+        return _correct(data, video, frames, serve)
+    _refuse({"video": video}, f"'{data}' is not a result of `keypoint-zoo predict`")
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.annotate.session import PAGE, AnnotationSession
+    from zoo.annotate.serving import PAGE
+    from zoo.annotate.session import AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
-    from zoo.cli.web_server import create_server, run_server
     from zoo.fewshot.labels.empty_frames import EMPTY_FILE
     from zoo.fewshot.labels.label_table import check_prepared
     from zoo.models.load import best_device
@@ -125,11 +131,11 @@ def run(
     names = [name.strip() for name in points.split(",") if name.strip()]
     with use_device(device):
         load_features = partial(load_pretrained_features, best_device())
-        session = AnnotationSession(data, names, frames, model, labels, load_features)
+        count = 10 if frames is None else frames
+        session = AnnotationSession(data, names, count, model, labels, load_features)
     with closing(session):
-        server = create_server(PAGE, session.handle_request, port)
         notice(f"Label in your browser, at this address. Every click is saved to {session.file}.")
-        run_server(server, browser=not no_browser)
+        serve(PAGE, session.handle_request, session.file)
     count = len(session.points)
     lines = [
         f"{session.file}: {count} {'frame has' if count == 1 else 'frames have'} points",
@@ -141,16 +147,56 @@ def run(
             f"{Path(data, EMPTY_FILE)}: {format_count(len(session.empty), 'frame')} "
             "marked as empty",
         )
-    if session.unchecked:
-        lacking = ", ".join(sorted(set().union(*session.unchecked.values())))
-        lines.append(
-            f"{len(session.unchecked)} labelled frames lack {lacking}, which fit would learn as "
-            "hidden there. Run annotate again to place it."
-        )
+    if session.unfinished:
+        lines.append(_describe_unfinished(len(session.unfinished)))
     if count:
         lines.append(f"next: {_fit_command(data, model)}")
     document = {"file": session.file, "frames": count, "points": session.names}
     return CommandResult({**document, "empty": len(session.empty)}, lines)
+
+
+def _is_result(path: Path) -> bool:
+    """Return whether a path means a result, rather than a prepared set or a recording."""
+    from components.data.formats.result_formats import FORMATS
+    from components.data.media.own_results import OVERLAY_SUFFIXES, TABLE_SUFFIX
+    from components.data.store.database import is_prepared
+    from zoo.fewshot.labels.label_table import LABELS_FILE
+
+    if path.is_dir():
+        return not is_prepared(path) and any(path.glob(f"*{TABLE_SUFFIX}"))
+    if path.name == LABELS_FILE and is_prepared(path.parent):
+        raise UsageError(f"'{path}' holds the labels of a set. Give its folder, '{path.parent}'.")
+    return path.name.lower().endswith((*(end for end, _ in FORMATS.values()), *OVERLAY_SUFFIXES))
+
+
+def _refuse(options: Mapping[str, object], reason: str) -> None:
+    if given := [f"--{name}" for name, value in options.items() if value is not None]:
+        raise UsageError(f"{reason}. Leave out {' and '.join(given)}.")
+
+
+def _serve(page: Path, handler: Any, file: Path, *, port: int, browser: bool) -> None:
+    """Show the page that edits a file, until Ctrl-C.
+
+    A file gets the same port each time if that is free. A browser keeps the edits that it could
+    not send by port, so they then arrive after a restart.
+    """
+    from zoo.cli.web_server import create_server, run_server
+
+    usual = USUAL_PORTS[zlib.crc32(os.fsencode(file.resolve())) % len(USUAL_PORTS)]
+    try:
+        server = create_server(page, handler, port or usual)
+    except OSError:
+        if port:
+            raise
+        server = create_server(page, handler, 0)
+    run_server(server, browser=browser)
+
+
+def _describe_unfinished(count: int) -> str:
+    return (
+        f"{count} of these {'has' if count == 1 else 'have'} points that are neither placed nor "
+        "hidden. Run annotate again to finish."
+    )
 
 
 def _fit_command(data: str, model: str | None) -> str:
@@ -159,38 +205,72 @@ def _fit_command(data: str, model: str | None) -> str:
     from zoo.fewshot.fit import LOG_FILE
 
     # fit refuses a folder whose model has learned from other labels
-    first = f"work_dirs/{Path(data).resolve().name}"
-    folders = itertools.chain([first], (f"{first}_{n}" for n in itertools.count(2)))
-    out = next(folder for folder in folders if not Path(folder).exists())
+    out = _find_free_folder(f"work_dirs/{Path(data).resolve().name}")
     init = ["--init", model] if model and Path(model, LOG_FILE).is_file() else []
     return f"keypoint-zoo fit {shell.join([data, *init, '--out', out])}"
 
 
-def _draw_regions(recording: str, file: str, port: int, no_browser: bool) -> CommandResult:
+def _draw_regions(recording: str, file: str, serve: Serve) -> CommandResult:
     from registry.runtime import shell
     from zoo.annotate.regions import PAGE, RegionSession
-    from zoo.cli.web_server import create_server, run_server
 
     with closing(RegionSession(recording, file)) as session:
-        run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
-    names = [region.name for region in session.regions.regions] if session.regions else []
-    lines = [f"{file}: {', '.join(names)}" if names else "no region was saved"]
-    if names:
-        words = shell.join([recording, "--regions", file, "--out", "results"])
-        lines.append(f"next: keypoint-zoo predict MODEL {words}")
-    return CommandResult({"file": session.file, "regions": names}, lines)
+        serve(PAGE, session.handle_request, session.file)
+    saved = session.regions
+    names = {
+        "regions": [region.name for region in saved.regions] if saved else [],
+        "zones": [zone.name for zone in saved.zones] if saved else [],
+    }
+    lines = [f"{file}: the {kind} {', '.join(own)}" for kind, own in names.items() if own]
+    words = shell.join([recording, "--regions", file, "--out", "results"])
+    lines.append(f"next: keypoint-zoo predict MODEL {words}" if saved else "nothing was saved")
+    return CommandResult({"file": session.file, **names}, lines)
 
 
-def _proofread(table: str, video: str | None, port: int, no_browser: bool) -> CommandResult:
-    from zoo.annotate.proofreading import PAGE, ProofreadingSession
-    from zoo.cli.web_server import create_server, run_server
+def _correct(path: str, video: str | None, frames: int | None, serve: Serve) -> CommandResult:
+    from registry.wording import format_count
+    from zoo.annotate.result_session import NUM_DOUBTFUL_FRAMES, ResultSession
+    from zoo.annotate.serving import PAGE
 
-    with closing(ProofreadingSession(table, video)) as session:
-        run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
-    results, count = session.results, len(session.swaps)
-    lines = [f"{results.table}: {count} {'swap' if count == 1 else 'swaps'} saved"]
+    num_frames = NUM_DOUBTFUL_FRAMES if frames is None else frames
+    with closing(ResultSession(path, video, num_frames)) as session:
+        results = session.results
+        notice(f"Correct it in your browser, at this address. Changes go to {results.table}.")
+        serve(PAGE, session.handle_request, results.table)
+    count, swaps = len(session.corrected), len(session.swaps)
+    saved = f"{format_count(swaps, 'swap')} and {format_count(count, 'corrected frame')}"
+    lines = [f"{results.table}: {saved}"]
+    if session.unfinished:
+        lines.append(_describe_unfinished(len(session.unfinished)))
     if overlay := results.redraw_overlay():
         lines.append(f"{overlay}: drawn again")
-    outdated = results.list_unmanaged() if count else []
-    lines += (f"{path} is outdated: it has the identities before the swaps" for path in outdated)
-    return CommandResult({"file": results.table, "swaps": count, "outdated": outdated}, lines)
+    outdated = results.list_unmanaged() if results.has_changed else []
+    lines += (f"{file} is outdated: it lacks your corrections" for file in outdated)
+    command = _prepare_command(results)
+    if command:
+        lines += ["to make labels for fit of the corrected frames:", f"  {command}"]
+    document = {"file": results.table, "frames": count, "swaps": swaps, "outdated": outdated}
+    return CommandResult({**document, "prepare": command}, lines)
+
+
+def _prepare_command(results: ResultFiles) -> str | None:
+    """Return the command that makes a new set with the corrected frames as its only labels."""
+    from registry.config.options import format_option
+    from registry.runtime import shell
+
+    frames = (frame.poses.values() for frame in results.corrections.values())
+    counts = [sum(any(pose.decided.values()) for pose in poses) for poses in frames]
+    if not any(counts):
+        return None
+    source = results.tracks.source
+    recording = source if isinstance(source, str) else str(Path(source[0]).parent)
+    words = [recording, "--out", _find_free_folder(f"data/{results.name}_corrected"), "--set"]
+    options = [format_option("annotations", str(results.corrections_file))]
+    if results.tracks.xy.shape[1] > 1:  # each may be anywhere, and they may touch
+        options.append("autocrop=false")
+    return f"keypoint-zoo prepare video {shell.join(words)} {' '.join(options)}"
+
+
+def _find_free_folder(first: str) -> str:
+    folders = itertools.chain([first], (f"{first}_{n}" for n in itertools.count(2)))
+    return next(folder for folder in folders if not Path(folder).exists())

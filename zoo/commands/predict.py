@@ -76,7 +76,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--regions",
         metavar="FILE",
-        help="track only in these regions, such as arenas, each with its number of animals; draw "
+        help="track only in these regions, such as arenas, and measure these zones; draw "
         "them with `keypoint-zoo annotate VIDEO --regions FILE`",
     )
     parser.add_argument(
@@ -162,14 +162,12 @@ def _parse_frames(text: str) -> slice:
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from components.data.media.own_results import TABLE_SUFFIX
     from registry.findings import collect_findings
     from registry.runtime import shell
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
     from registry.wording import format_count
     from zoo.inference.predict import predict_to_files
-    from zoo.results.output_folder import DOUBTFUL_SUFFIX
 
     results, left_out = [], dict[str, Exception]()
     documents = []
@@ -180,13 +178,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
             if result.individuals > 1:
                 summary += f", {result.individuals} individuals"
             if result.doubtful:
-                review = f"`keypoint-zoo annotate {shell.quote(str(result.table))}`"
-                doubt = "of doubtful identity"
-                if result.individuals == 1:  # which has nobody to be swapped with
-                    doubt = "of doubt"
-                    review = result.table.name.removesuffix(TABLE_SUFFIX) + DOUBTFUL_SUFFIX
+                doubt = "of doubt" if result.individuals == 1 else "of doubtful identity"
                 summary += f"; {format_count(result.doubtful, 'moment')} {doubt}"
-                summary += f", see {review}"
             if result.absent:
                 summary += f"; no subject was detected in {format_count(result.absent, 'frame')}"
             if result.smoothed is not None:
@@ -196,6 +189,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
             notice(summary)
             if result.files:
                 notice(f"in other formats: {', '.join(map(str, result.files))}")
+            if result.zones:
+                notice(f"time, entries and distance by zone: {result.zones}")
             results.append(result)
             documents.append(to_json(result) | {"findings": [each.to_dict() for each in findings]})
             findings.clear()
@@ -205,6 +200,9 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     if overlays := [path for result in results for path in result.drawn]:
         more = f" and {len(overlays) - 1} more" if len(overlays) > 1 else ""
         notice(f"look at the points: {overlays[0]}{more}")
+    if results:
+        most_doubtful = max(results, key=lambda result: result.doubtful).table
+        notice(f"to correct them: keypoint-zoo annotate {shell.quote(str(most_doubtful))}")
     if results and results[-1].summary:
         notice(f"all recordings, the worst first: {results[-1].summary}")
     if left_out:

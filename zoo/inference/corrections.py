@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
-import shutil
 import tempfile
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import count
 from pathlib import Path
 
 import numpy as np
 
 from components.data.formats.labels import Labels
 from components.data.formats.result_formats import FORMATS
+from components.data.media.own_results import CORRECTIONS_SUFFIX
 from registry.assignment import match
-from registry.io.atomic import atomic_write
 from registry.io.folders import sha256
 from registry.runtime.progress import write_line
+from registry.wording import format_count
 from zoo.inference.anchors import poses_around_swaps
-from zoo.results.output_folder import OutputFolder
+from zoo.results.corrected_frames import (
+    apply_corrections,
+    find_outdated,
+    locate,
+    read_corrections,
+    write_corrections,
+)
+from zoo.results.output_folder import OutputFolder, copy_aside
 from zoo.results.result_record import RECORD_SUFFIX, EarlierResult
 from zoo.results.tracks import Tracks
 
@@ -33,6 +39,38 @@ def read_swaps(
     if record and record.swap_frames and list(record.tracks.names) == list(keypoints):
         return record.swap_frames, poses_around_swaps(record.tracks, record.swap_frames)
     return (), None
+
+
+def keep_corrected_frames(root: Path, name: str, tracks: Tracks) -> Tracks:
+    """Return new tracks with the points that a person has corrected in an earlier result.
+
+    Corrections of a video or an image that has changed since are moved to ``NAME_replaced_N/``.
+    Those that do not fit for another reason stay in their file for a later prediction.
+    """
+    file = root / (name + CORRECTIONS_SUFFIX)
+    corrections = read_corrections(file)
+    if outdated := find_outdated(corrections, tracks):
+        folder = copy_aside(root, f"{name}_replaced", [file.name])
+        corrections = {key: frame for key, frame in corrections.items() if key not in outdated}
+        write_corrections(file, corrections, tracks)
+        write_line(
+            f"{name}: you have corrected {format_count(len(outdated), 'frame')} of another "
+            f"recording, or of one that has changed since. These corrections are kept in {folder}."
+        )
+    tracks, corrections = apply_corrections(corrections, tracks)
+    applied = [corrections[key].poses for key in locate(corrections, tracks).values()]
+    num_whole = sum(
+        all(n < tracks.xy.shape[1] and {*p.decided} <= {*tracks.names} for n, p in poses.items())
+        for poses in applied
+    )
+    if num_whole:
+        write_line(f"{name}: your corrections of {format_count(num_whole, 'frame')} are kept.")
+    if num_left := len(corrections) - num_whole:
+        write_line(
+            f"{name}: the new result lacks the frame, an individual or a keypoint of "
+            f"{format_count(num_left, 'corrected frame')}. These corrections stay in {file}."
+        )
+    return tracks
 
 
 def keep_corrections(
@@ -83,13 +121,13 @@ def keep_corrections(
         edited = {file: sha for file, sha in edited.items() if sha not in new}
     files += [name + RECORD_SUFFIX] if record else []
     if is_other and not (edited or loses_swaps):
-        folder = _copy_aside(root, f"{name}_replaced", files)
+        folder = copy_aside(root, f"{name}_replaced", files)
         write_line(
             f"{name}: the result of another recording, {earlier.source}, had this name. It is kept "
             f"in {folder}. Predict both in one command, or give each its own --out."
         )
     elif edited or loses_swaps:
-        folder = _copy_aside(root, f"{name}_corrected", files)
+        folder = copy_aside(root, f"{name}_corrected", files)
         was = "was" if loses_swaps or edited.keys() & digests.keys() else "may have been"
         write_line(
             f"{name}: the new tracks follow your swaps. The earlier result is kept in {folder}."
@@ -109,15 +147,6 @@ def _digest_results(
     with tempfile.TemporaryDirectory() as folder:
         OutputFolder(Path(folder), ()).write(name, tracks, formats, size_columns=size_columns)
         return {sha256(file) for file in Path(folder).rglob("*") if file.is_file()}
-
-
-def _copy_aside(root: Path, stem: str, files: Sequence[str]) -> Path:
-    folders = (root / f"{stem}_{number}" for number in count(1))
-    folder = next(folder for folder in folders if not folder.exists())
-    for file in files:
-        with atomic_write(folder / file) as temporary:
-            shutil.copyfile(root / file, temporary)
-    return folder
 
 
 def _reorder_masks(tracks: Tracks, corrected: Tracks) -> Tracks:

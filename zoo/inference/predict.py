@@ -14,6 +14,7 @@ import numpy as np
 import torch
 
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
+from components.data.media.own_results import CORRECTIONS_SUFFIX
 from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.findings import Finding
@@ -24,7 +25,7 @@ from registry.runtime.modules import unwrap_model
 from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
 from registry.type_aliases import PathLike
-from zoo.inference.corrections import keep_corrections, read_swaps
+from zoo.inference.corrections import keep_corrected_frames, keep_corrections, read_swaps
 from zoo.inference.masks import check_has_masks, with_masks
 from zoo.inference.predictor import Predictor
 from zoo.inference.sources import (
@@ -42,12 +43,14 @@ from zoo.models.model import Model
 from zoo.recordings.cropping import list_croppable
 from zoo.recordings.inputs import expand_folder_of_videos
 from zoo.recordings.recording import Recording, check_exists, recording_name
+from zoo.results.corrected_frames import read_corrections
 from zoo.results.mask_files import MaskFiles
 from zoo.results.output_folder import OutputFolder, without_overlays
 from zoo.results.result_files import write_overlays
 from zoo.results.result_record import EarlierResult
 from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.tracks import Tracks
+from zoo.results.zones import ZONES_SUFFIX
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +80,7 @@ class PredictionResult:
     masks: Path | None = None  # the folder of PNG files
     cutout: Path | None = None  # the transparent video, or the folder of its frames
     problems: tuple[str, ...] = ()  # a few words on each reason to distrust the points
+    zones: Path | None = None  # the table of the time, entries and distance in each zone
 
 
 @public_function
@@ -131,7 +135,8 @@ def predict(
             these labels, bear their names, and are sorted by them. By default, ``num_individuals``
             is then the number of names.
         regions: a file that lists regions of the frame, such as arenas, each with the most animals
-            that it holds. Tracks stay in their region and bear its name; the rest is ignored.
+            that it holds. Tracks stay in their region and bear its name; the rest is ignored. Its
+            zones change no track, and serve :meth:`zoo.Tracks.measure_zones`.
         frames: predict only these, such as ``slice(300, 900, 5)`` for every fifth frame from 300
             up to, but without, 900. Frame ``t`` is still at ``xy[t]``; the others are NaN.
         fill_gaps: interpolate a point that is missing for at most so many predicted frames, as
@@ -407,6 +412,7 @@ def _write_results(
     mask_files = MaskFiles.reserve(folder, name, recording, masks, cutout)
     earlier = EarlierResult.read(folder.root, name)
     swap_frames, proofread = read_swaps(earlier, predictor.model.keypoints["names"])
+    read_corrections(folder.root / (name + CORRECTIONS_SUFFIX))  # a damaged one is named at once
     prediction = predictor.run(recording, name, resume_files, proofread)
     tracks = prediction.tracks
     if masks or cutout:
@@ -417,7 +423,7 @@ def _write_results(
     tracks, is_proofread = keep_corrections(
         folder.root,
         name,
-        tracks,
+        keep_corrected_frames(folder.root, name, tracks),
         (*formats, *renewed),
         size_columns=size_columns,
         is_anchored=prediction.is_proofread,
@@ -474,4 +480,5 @@ def _write_results(
         masks=mask_files.masks,
         cutout=mask_files.cutout,
         problems=prediction.problems,
+        zones=folder.root / (name + ZONES_SUFFIX) if tracks.regions or tracks.zones else None,
     )

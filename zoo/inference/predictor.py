@@ -58,6 +58,7 @@ from zoo.recordings.part import to_part
 from zoo.recordings.prepared import PreparedRecording
 from zoo.recordings.recording import Recording, report_ignored
 from zoo.results.tracks import Tracks
+from zoo.results.zones import find_crossings
 
 DEFAULT_TRACKER = "trackers/appearance"
 
@@ -127,11 +128,12 @@ class Predictor:
         if fill_gaps < 0:
             raise ValueError(f"--fill-gaps must be a number of frames, not {fill_gaps}.")
         self.noun = noun = noun_of(model)
+        self._layout = read_regions(regions) if isinstance(regions, (str, os.PathLike)) else regions
+        self.regions = regions = self._layout and self._layout.for_tracking()
         if regions is not None and num_individuals is not None:
             raise ConfigError(
                 f"each region has its own number of {noun.many}. Leave out --individuals."
             )
-        self.regions = read_regions(regions) if isinstance(regions, (str, os.PathLike)) else regions
         self.part, self.fill_gaps = to_part(frames), fill_gaps
         if fps is not None and not 0 < fps < math.inf:
             raise ValueError(f"--fps must be a positive number of frames per second, not {fps}.")
@@ -265,8 +267,18 @@ class Predictor:
         Raises:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
+        if self._layout is not None and recording.size is not None:
+            self._layout.check_size(recording.size, recording.path)
         with eval_mode(self.model):
-            return self._run(recording, name, resume_files, proofread)
+            prediction = self._run(recording, name, resume_files, proofread)
+        tracks, problems = prediction.tracks, prediction.problems
+        if self._layout is not None:
+            for size in () if tracks.sizes is None else np.unique(tracks.sizes, axis=0).tolist():
+                self._layout.check_size(size, recording.path)
+            tracks = replace(tracks, zones=self._layout.zones)
+        if crossing := next(find_crossings(tracks), None):
+            problems += (_report_crossing(recording, *crossing),)
+        return replace(prediction, tracks=tracks, problems=problems)
 
     def _run(
         self,
@@ -528,6 +540,18 @@ def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
         message = "{name}: {count} cuts end every track, the first before frame {cuts[0]}."
     values: dict[str, Any] = {"name": recording.path, "count": len(cuts), "cuts": list(cuts)}
     write_line(Finding("tracks_cut", message, "info", **values))
+
+
+def _report_crossing(recording: Recording, left: str, entered: str, frame: int) -> str:
+    """Warn that an animal has changed regions, and return that in a few words."""
+    message = (
+        "{name}: an animal seems to go from the region '{left}' into '{entered}' before frame "
+        "{frame}. Each region is tracked by itself, so it is lost on their border, and its times "
+        "are too short. Make them zones, with `keypoint-zoo annotate RECORDING --regions FILE`."
+    )
+    values: dict[str, Any] = {"left": left, "entered": entered, "frame": frame}
+    write_line(Finding("regions_share_animal", message, name=recording.path, **values))
+    return f"the regions {left} and {entered} share an animal"
 
 
 def _sizes(recording: Recording, length: int) -> Array | None:

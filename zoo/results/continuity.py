@@ -45,7 +45,7 @@ def number_stretches(
     for n, rows in enumerate(sightings):
         if len(rows) > 1:
             points = xy[rows, n]
-            jumps = _find_jumps(points, rows, _measure_length(points, sizes), max_outlier)
+            jumps = _find_jumps(points, rows, measure_length(points, sizes), max_outlier)
             is_first[rows[jumps], n] = True
     for moment in doubtful:
         row = int(frames.searchsorted(moment.frame))
@@ -64,7 +64,7 @@ def number_stretches(
     return is_first.cumsum(axis=0)
 
 
-def _measure_length(points: Array, sizes: Array | None) -> float:
+def measure_length(points: Array, sizes: Array | None) -> float:
     """Return the usual extent in pixels of an animal (S, K, 2); infinite if nothing tells it."""
     extents = np.linalg.norm(np.nanmax(points, axis=1) - np.nanmin(points, axis=1), axis=-1)
     if extents.any():

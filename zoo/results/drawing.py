@@ -15,6 +15,7 @@ Image = NDArray[np.uint8]  # (H, W, 3) RGB
 
 CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
 OUTLINE_COLOUR = (255, 200, 0)  # of the regions
+ZONE_COLOUR = (0, 200, 255)
 TRAIL_FRAMES = 12  # length of the line that shows where a landmark came from
 
 
@@ -31,7 +32,7 @@ def marker_reference_size(tracks: TracksLike) -> int:
 def draw_tracks(
     image: Image, tracks: TracksLike, t: int, size: int, trail: int = TRAIL_FRAMES
 ) -> Image:
-    """Return frame ``t`` with landmarks, limbs, trails, and the regions with their names.
+    """Return frame ``t`` with landmarks, limbs, trails, zones, and the regions with their names.
 
     A single individual's landmarks are labelled with their names, and several individuals with
     their own names or numbers. Points with a low score are rings, without limbs or trails.
@@ -47,6 +48,8 @@ def draw_tracks(
     if tracks.scores is not None:
         history = np.where(tracks.scores[recent, ..., None] < UNSURE_SCORE, np.nan, history)
     num_individuals, image = history.shape[1], image.copy()
+    zones = [np.rint(zone.corners).astype(np.int32) for zone in tracks.zones]
+    cv2.polylines(image, zones, True, ZONE_COLOUR, 1, cv2.LINE_AA)
     if tracks.regions is not None:
         outlines = [np.rint(region.corners).astype(np.int32) for region in tracks.regions.regions]
         cv2.polylines(image, outlines, True, OUTLINE_COLOUR, 1, cv2.LINE_AA)

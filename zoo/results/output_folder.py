@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import csv
+import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -18,20 +19,18 @@ from components.data.media.own_results import OVERLAY_SUFFIXES, TABLE_SUFFIX
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
+from registry.migrations.results import FORMER_RECORD_SUFFIXES
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 from zoo.recordings.recording import name_of_drawn, recording_name
 from zoo.results.result_record import (
-    DIGESTS_SUFFIX,
     PRECISION_SUFFIX,
     RECORD_SUFFIX,
-    SOURCE_SUFFIX,
     EarlierResult,
     ResultRecord,
-    write_digests,
-    write_source,
 )
 from zoo.results.tracks import Tracks, to_labels
+from zoo.results.zones import ZONES_SUFFIX, write_zone_table
 
 DOUBTFUL_SUFFIX = "_doubtful.csv"
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
@@ -50,6 +49,16 @@ def without_overlays(inputs: Sequence[Path], root: Path) -> list[Path]:
                 continue
         kept.append(path)
     return kept
+
+
+def copy_aside(root: Path, stem: str, files: Iterable[str]) -> Path:
+    """Copy files of a folder, given by their paths from it, into its new subfolder ``STEM_N``."""
+    folders = (root / f"{stem}_{number}" for number in count(1))
+    folder = next(folder for folder in folders if not folder.exists())
+    for file in files:
+        with atomic_write(folder / file) as temporary:
+            shutil.copyfile(root / file, temporary)
+    return folder
 
 
 class OutputFolder:
@@ -149,10 +158,10 @@ class OutputFolder:
     ) -> list[Path]:
         """Write the CSV and one file per format, then the further files that some formats have.
 
-        Several tracked individuals also get ``NAME_doubtful.csv``, the moments at which identities
-        may be wrong, and ``NAME_tracks.npz``, from which a swap writes all files anew. Other
-        results get ``NAME_results.sha256``, their digests. These three are not among the returned
-        paths, which programs read by position.
+        ``NAME_tracks.npz`` is the record, from which a correction writes all files anew. Several
+        tracked individuals also get ``NAME_doubtful.csv``, the moments at which identities may be
+        wrong, and tracks with regions or zones get ``NAME_zones.tsv``. These three are not among
+        the returned paths, which programs read by position.
 
         Args:
             name: from `result_name`.
@@ -164,7 +173,7 @@ class OutputFolder:
             renewed: further formats, whose files are not among the returned paths either.
             earlier: the digests of the result that this one replaces. Those of its files that this
                 one lacks are removed, or named if they are edited or have no digest. None is for
-                a scratch folder, which also gets no ``NAME_source.txt``.
+                a scratch folder.
         """
         requested = list(dict.fromkeys(("csv", *formats)))
         formats = list(dict.fromkeys((*requested, *renewed)))
@@ -196,21 +205,17 @@ class OutputFolder:
         if has_identities or tracks.doubtful:
             written.append(self.reserve(name + DOUBTFUL_SUFFIX))
             write_doubtful(tracks, written[-1])
+        if tracks.regions is not None or tracks.zones:
+            written.append(self.reserve(name + ZONES_SUFFIX))
+            write_zone_table(tracks, name, written[-1])
         files = {self._relative(path): sha256(path) for path in written}
         if earlier is not None:
             others = map(self._relative, filter(self._is_result, self._possible_tables(name)))
             remove_outdated(self.root, {file: earlier.get(file, "") for file in others})
-        if has_identities:
-            record = ResultRecord(
-                tracks, formats, size_columns, files, (), is_proofread, swap_frames
-            )
-            record.write(self.reserve(name + RECORD_SUFFIX))
-            self._remove_outdated(name + DIGESTS_SUFFIX)
-            self._remove_outdated(name + SOURCE_SUFFIX)
-        else:
-            write_digests(self.reserve(name + DIGESTS_SUFFIX), files)
-            if earlier is not None:
-                write_source(self.reserve(name + SOURCE_SUFFIX), tracks)
+        record = ResultRecord(tracks, formats, size_columns, files, (), is_proofread, swap_frames)
+        record.write(self.reserve(name + RECORD_SUFFIX))
+        for suffix in FORMER_RECORD_SUFFIXES:
+            self._remove_outdated(name + suffix)
         return [path for format_name, path in made if format_name in requested]
 
     def record_precision(self, name: str, precision: str) -> None:
@@ -224,6 +229,7 @@ class OutputFolder:
     def _possible_tables(self, name: str) -> Iterator[Path]:
         """Yield the paths that any format can give to the results of a name."""
         yield from (self.root / f"{name}_landmarks{suffix}" for suffix, _ in FORMATS.values())
+        yield self.root / (name + ZONES_SUFFIX)
         for format_name, suffix in DEEPLABCUT_SUFFIXES.items():
             for tracker in ("", "_el"):
                 yield self.root / format_name / f"{name}{DEEPLABCUT_SCORER}{tracker}{suffix}"

@@ -2,25 +2,40 @@
 
 from __future__ import annotations
 
+import math
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.result_formats import FORMATS, check_formats
-from components.data.media.own_results import MASKS_SUFFIX, TABLE_SUFFIX
+from components.data.formats.result_formats import check_formats
+from components.data.media.own_results import CORRECTIONS_SUFFIX, MASKS_SUFFIX, TABLE_SUFFIX
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks
 from registry.io.atomic import rename_with_retry
 from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import track_progress, write_line
+from registry.type_aliases import Array
 from zoo.package.writer import staging_folder
-from zoo.recordings.fingerprint import check_unchanged
-from zoo.recordings.recording import Recording, VideoRecording
+from zoo.recordings.recording import ImageRecording, Recording, VideoRecording
 from zoo.results.clips import save_overlay
+from zoo.results.corrected_frames import (
+    CorrectedFrame,
+    Corrections,
+    Pose,
+    apply_corrections,
+    copy_points,
+    digest_frame,
+    frame_key,
+    locate,
+    read_corrections,
+    set_point,
+    write_corrections,
+)
 from zoo.results.drawing import draw_tracks, marker_reference_size
+from zoo.results.find_result import FORMAT_SUFFIXES, find_result, locate_recording, make_record
 from zoo.results.output_folder import OutputFolder
 from zoo.results.png_folder import unique_stems
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
@@ -28,59 +43,101 @@ from zoo.results.tracks import Tracks
 
 
 class ResultFiles:
-    """The results of a recording with several tracked individuals.
+    """The results of a recording, which a person corrects.
 
     A file that was changed by someone else, in a spreadsheet or in SLEAP, is never overwritten.
 
     Args:
-        table: its ``NAME_landmarks.csv``.
+        path: one of its files, or its folder; see `find_result`.
         recording: its video or folder of images, if that has been moved.
 
     Attributes:
-        tracks: as they were last saved.
+        table: its ``NAME_landmarks.csv``.
+        tracks: with all corrections and swaps.
+        has_changed: whether this object has written a change into the results.
+        corrections, corrections_file: the frames whose points were corrected, and their file.
 
     Raises:
-        FileNotFoundError: the recording, or the record beside the table, is gone.
-        ValueError: the path is no such table, or a result or the recording has changed since.
+        FileNotFoundError: the result or its recording is gone.
+        ValueError: a result cannot be read, or it or the recording has changed since.
         ConfigError: the library of one of its formats is not installed.
     """
 
-    def __init__(self, table: str | Path, recording: str | Path | None = None) -> None:
-        self.table = Path(table)
-        self.root, self.name = self.table.parent, self.table.name.removesuffix(TABLE_SUFFIX)
-        if self.name == self.table.name:
-            raise ValueError(
-                f"'{table}' is not named NAME{TABLE_SUFFIX}. Give that result of `keypoint-zoo "
-                "predict`, or the folder of a dataset."
-            )
+    def __init__(self, path: str | Path, recording: str | Path | None = None) -> None:
+        self.root, self.name = find_result(Path(path))
+        self.table = self.root / (self.name + TABLE_SUFFIX)
+        self.corrections_file = self.root / (self.name + CORRECTIONS_SUFFIX)
         self._record_file = self.root / (self.name + RECORD_SUFFIX)
-        if not self._record_file.is_file():
-            raise FileNotFoundError(
-                f"'{table}' has no '{self._record_file.name}' beside it, which `keypoint-zoo "
-                "predict` writes if it has tracked several individuals. Copy that file too, or "
-                "repeat the prediction."
-                if self.table.exists()
-                else f"there is no table '{table}'. Check the path."
-            )
-        self._record = ResultRecord.read(self._record_file)
-        self._record_digest = sha256(self._record_file)
+        self._known_digests = self._digest_own_files()
+        if self._record_file.is_file():
+            self._record = ResultRecord.read(self._record_file)
+        else:
+            self._record = make_record(Path(path), recording)
         check_formats(self._record.formats)
         self._check_unchanged([self.table.name, *self._record.files])
-        self.tracks = _locate_recording(self._record.tracks, recording)
+        written = locate_recording(self._record.tracks, recording)
+        corrections = read_corrections(self.corrections_file)
+        self.tracks, self.corrections = apply_corrections(corrections, written)
+        self._is_behind = not np.array_equal(self.tracks.xy, written.xy, equal_nan=True)
+        self.has_changed = False
         self._overlay = self.root / f"{self.name}_landmarks.mp4"
         self._outdated_overlay = self._overlay.with_suffix(".outdated.mp4")
 
     def restore(self) -> None:
         """Complete a save that was interrupted, and write the table again if it is gone."""
         present = self._check_unchanged(self._record.files)
-        if not self.table.exists() or not present <= set(self._record.files.values()):
+        is_complete = self.table.exists() and present <= set(self._record.files.values())
+        if self._is_behind or (self._record_file.is_file() and not is_complete):
             write_line(f"{self.table}: the results are written again from {self._record_file}.")
-            self._write(self.tracks)
+            self._write(self.tracks, is_changed=self._is_behind)
 
-    def save(self, tracks: Tracks) -> None:
-        """Write all results anew; none is replaced before all are complete.
+    def correct(self, t: int, points: Array) -> None:
+        """Save what a person has decided in a frame; `write_corrected` puts it into the results.
 
-        The overlay video becomes ``NAME_landmarks.outdated.mp4`` until `redraw_overlay`.
+        Args:
+            t: the frame.
+            points: (N, K, 2) in pixels; infinite where hidden. Where they are NaN, the prediction
+                stands, and a frame of only NaN is not corrected.
+
+        Raises:
+            ValueError: someone else has written the result.
+        """
+        tracks, key = copy_points(self.tracks), frame_key(self.tracks, t)
+        poses = dict(self.corrections[key].poses if key in self.corrections else {})
+        for n, placed in enumerate(points):
+            pose = poses.pop(n, None) or Pose({}, {})
+            decided, predicted = dict(pose.decided), dict(pose.predicted)
+            scores = np.nan_to_num(tracks.confidence[t, n], nan=1)
+            for k, name in enumerate(tracks.names):
+                if decided.pop(name, "undecided") == "undecided":  # so the tracks have the model's
+                    predicted[name] = [*tracks.xy[t, n, k].tolist(), float(scores[k])]
+                    if math.isnan(predicted[name][0]):
+                        del predicted[name]
+                point: Sequence[float] | None = predicted.get(name)
+                if not math.isnan(placed[k, 0]):
+                    decided[name] = xy = None if math.isinf(placed[k, 0]) else placed[k].tolist()
+                    point = xy and (*xy, 1.0)
+                if name in decided or name in pose.decided:
+                    set_point(tracks, (t, n, k), point)
+            if decided or predicted:
+                poses[n] = Pose(decided, predicted)
+        corrections = {**self.corrections, key: CorrectedFrame(poses, digest_frame(tracks, t))}
+        if not any(pose.decided for pose in poses.values()):
+            del corrections[key]
+        with claim_file(self.table, clean=False):
+            self._write_corrections(corrections)
+        self.tracks, self._is_behind = tracks, True
+
+    def write_corrected(self) -> None:
+        """Write all results anew if they lack a correction; errors are those of `swap`."""
+        if self._is_behind:
+            self._write(self.tracks, is_changed=True)
+
+    def swap(self, first: int, second: int, start: int) -> None:
+        """Exchange two individuals as ``Tracks.swapped`` does, and write all results anew.
+
+        None is replaced before all are complete. The overlay video becomes
+        ``NAME_landmarks.outdated.mp4`` until `redraw_overlay`.
 
         Raises:
             ValueError: a result was changed or is being written by someone else. Nothing is
@@ -88,9 +145,34 @@ class ResultFiles:
             OSError: a file cannot be written. If `tracks` has changed nevertheless, the next call
                 or `restore` replaces the remaining files.
         """
-        self._write(tracks, outdates_overlay=True)
+        tracks, corrections = self.tracks.swapped(first, second, start), dict(self.corrections)
+        for t, key in locate(corrections, tracks).items():
+            others = {first: second, second: first} if t >= start else {}
+            poses = {others.get(n, n): pose for n, pose in corrections[key].poses.items()}
+            corrections[key] = replace(corrections[key], poses=poses)
+        self._write(tracks, is_changed=True, swap_frame=start, corrections=corrections)
 
-    def _write(self, tracks: Tracks, outdates_overlay: bool = False) -> None:
+    def _digest_own_files(self) -> list[str]:
+        files = self._record_file, self.corrections_file
+        return [sha256(file) if file.is_file() else "" for file in files]
+
+    def _check_sole_writer(self) -> None:
+        if self._digest_own_files() != self._known_digests:
+            raise ValueError(f"another program has written '{self.table}'. Run annotate again.")
+
+    def _write_corrections(self, corrections: Corrections) -> None:
+        self._check_sole_writer()
+        write_corrections(self.corrections_file, corrections, self.tracks)
+        self.corrections, self._known_digests = corrections, self._digest_own_files()
+
+    def _write(
+        self,
+        tracks: Tracks,
+        *,
+        is_changed: bool,
+        swap_frame: int | None = None,
+        corrections: Corrections | None = None,
+    ) -> None:
         record = self._record
         with staging_folder(self.table, wait=False) as stage:
             staged_record = stage / self._record_file.name
@@ -98,27 +180,33 @@ class ResultFiles:
                 self.name, tracks, record.formats, size_columns=record.size_columns
             )
             record = ResultRecord.read(staged_record)
-            if sha256(self._record_file) != self._record_digest:
-                raise ValueError(
-                    f"another program has written '{self._record_file}'. Run annotate again."
-                )
+            self._check_sole_writer()
             replaced = sorted(self._check_unchanged(record.files))
-            is_proofread = outdates_overlay or self._record.is_proofread
             # An undone swap counts too, since a person has looked at that moment.
-            swap_frames = sorted({*self._record.swap_frames, *_first_change(self.tracks, tracks)})
+            swaps = [] if swap_frame is None else [swap_frame]
             record = replace(
-                record, replaced=replaced, is_proofread=is_proofread, swap_frames=swap_frames
+                record,
+                replaced=replaced,
+                is_proofread=self._record.is_proofread or bool(swaps),
+                swap_frames=sorted({*self._record.swap_frames, *swaps}),
             )
             record.write(staged_record)
-            digest = sha256(staged_record)
-            if outdates_overlay and self._overlay.is_file():
+            if is_changed and self._overlay.is_file():
                 rename_with_retry(os.replace, self._overlay, self._outdated_overlay)
             # The record comes first: from then on, `restore` can finish the work.
             rename_with_retry(os.replace, staged_record, self._record_file)
-            self._record, self._record_digest, self.tracks = record, digest, tracks
+            self._record, self._known_digests, self.tracks = (
+                record,
+                self._digest_own_files(),
+                tracks,
+            )
+            self._is_behind, self.has_changed = True, self.has_changed or is_changed
+            if corrections:
+                self._write_corrections(corrections)
             for file in record.files:
                 (self.root / file).parent.mkdir(exist_ok=True)
                 rename_with_retry(os.replace, stage / file, self.root / file)
+            self._is_behind = False
 
     def _check_unchanged(self, files: Iterable[str]) -> set[str]:
         """Return the digests of those files that exist; raise ValueError for an unknown one."""
@@ -127,14 +215,17 @@ class ResultFiles:
         for path, digest in digests.items():
             if digest not in self._record.files.values() and digest not in self._record.replaced:
                 raise ValueError(
-                    f"'{path}' was changed after it was written, and a swap would overwrite that. "
-                    "Rename it to keep the changes, and try again: it is then written anew."
+                    f"'{path}' was changed after it was written, and a correction would "
+                    "overwrite that. Rename it to keep the changes, and try again: it is then "
+                    "written anew."
                 )
         return set(digests.values())
 
     def redraw_overlay(self) -> Path | None:
-        """Draw the overlay video again if a save has outdated it, and return its path."""
-        if not self._outdated_overlay.is_file() or not isinstance(self.tracks.source, str):
+        """Draw the overlay again if a change has outdated it, and return its path."""
+        if not isinstance(self.tracks.source, str):
+            return self._redraw_images()
+        if not self._outdated_overlay.is_file():
             return None
         write_line(f"Drawing {self._overlay} again. Ctrl-C leaves {self._outdated_overlay.name}.")
         video = VideoRecording(Path(self.tracks.source))
@@ -145,41 +236,23 @@ class ResultFiles:
             self._outdated_overlay.unlink()
         return self._overlay
 
+    def _redraw_images(self) -> Path | None:
+        images = list(map(Path, self.tracks.source))
+        picture, folder = (self.root / f"{self.name}_landmarks{end}" for end in (".png", ""))
+        if not self.has_changed or not (picture.is_file() or folder.is_dir()):
+            return None
+        recording = ImageRecording(images[0])
+        if folder.is_dir():
+            recording.path, recording.images = images[0].parent, images
+        with claim_file(self.table):
+            write_overlays(recording, self.tracks, OutputFolder(self.root, images), self.name)
+        return folder if folder.is_dir() else picture
+
     def list_unmanaged(self) -> list[Path]:
-        """Return the results that `save` leaves: images, masks, and formats of an earlier run."""
-        names = [f"{self.name}_landmarks{end}" for end in ("", *(s for s, _ in FORMATS.values()))]
-        names.append(self.name + MASKS_SUFFIX)
+        """Return the results that a change leaves: masks, and formats of an earlier run."""
+        names = [self.name + suffix for suffix in (*FORMAT_SUFFIXES.values(), MASKS_SUFFIX)]
         paths = (self.root / name for name in names if name not in self._record.files)
         return [path for path in paths if path.exists()]
-
-
-def _first_change(old: Tracks, new: Tracks) -> list[int]:
-    """Return the first frame in which two tracks differ, if there is one."""
-    if old.xy.shape != new.xy.shape:
-        return []
-    is_same = (old.xy == new.xy) | (np.isnan(old.xy) & np.isnan(new.xy))
-    return [int(frame) for frame in np.flatnonzero(~is_same.all(axis=(1, 2, 3)))[:1]]
-
-
-def _locate_recording(tracks: Tracks, recording: str | Path | None) -> Tracks:
-    """Return the tracks with ``recording`` as their source, if given; check that it exists."""
-    source = tracks.source
-    if recording is not None:
-        path = Path(recording).absolute()
-        source = (
-            str(path) if isinstance(source, str) else [str(path / Path(f).name) for f in source]
-        )
-    for file in [source] if isinstance(source, str) else source:
-        if not Path(file).is_file():
-            kind = "video" if isinstance(source, str) else "folder of images"
-            raise FileNotFoundError(
-                f"there is no file '{file}', in which these landmarks were found. Give the {kind} "
-                "with --video PATH."
-            )
-    if recording is None:
-        advice = "If it still shows the same frames, give it with --video PATH."
-        check_unchanged(source, tracks.source_digest, advice)
-    return replace(tracks, source=source)
 
 
 def write_overlays(
@@ -197,7 +270,7 @@ def write_overlays(
     for t in track_progress(indices, len(indices), "drawing"):
         if not (file := recording.images[t]).is_file():
             continue
-        if recording.is_images and tracks.xy.shape[1] == 1 and tracks.regions is None:
+        if recording.is_images and tracks.xy.shape[1] == 1 and not (tracks.regions or tracks.zones):
             scores = None if tracks.scores is None else tracks.scores[t, 0]
             image = draw_landmarks(
                 recording.read_image(t), tracks.xy[t, 0], tracks.edges, scores=scores

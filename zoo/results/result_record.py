@@ -1,9 +1,7 @@
 """The record beside the results of a recording, which tells whether a person has edited them.
 
-For several tracked individuals it is ``NAME_tracks.npz``, which also has all that is needed to
-write the results again. No result format holds everything: the CSV has no times, skeleton or
-source, and rounds the scores. Other results have their digests in ``NAME_results.sha256``, and
-the path of their recording in ``NAME_source.txt``.
+It is ``NAME_tracks.npz``, which also has all that is needed to write the results again. No result
+format holds everything: the CSV has no times, skeleton or source, and rounds the scores.
 """
 
 from __future__ import annotations
@@ -11,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -23,25 +20,11 @@ import numpy as np
 from components.data.formats.npz import read_npz, write_npz
 from registry.io.atomic import atomic_write
 from registry.io.provenance import digest_files
+from registry.migrations.results import read_former_record
 from zoo.results.tracks import Tracks, from_labels, to_labels
 
 RECORD_SUFFIX = "_tracks.npz"
-DIGESTS_SUFFIX = "_results.sha256"
-SOURCE_SUFFIX = "_source.txt"
 PRECISION_SUFFIX = "_precision.txt"
-
-
-def write_digests(path: Path, digests: Mapping[str, str]) -> None:
-    """Write the SHA-256 of files, by their paths from its folder, as ``sha256sum`` does."""
-    lines = (f"{digest}  {file}\n" for file, digest in digests.items())
-    with atomic_write(path) as temporary:
-        temporary.write_bytes("".join(lines).encode("utf-8", "surrogateescape"))
-
-
-def write_source(path: Path, tracks: Tracks) -> None:
-    """Write the path of the video, or that of the first image, in one line."""
-    with atomic_write(path) as temporary:
-        temporary.write_bytes(f"{source_files(tracks)[0]}\n".encode("utf-8", "surrogateescape"))
 
 
 def source_files(tracks: Tracks) -> Sequence[str]:
@@ -56,7 +39,7 @@ class EarlierResult:
     Attributes:
         digests: the SHA-256 with which each file was written, by its path from the folder.
         source: the video or the first image that they were made from; '' if that is unknown.
-        record: that of several tracked individuals.
+        record: None if it is missing or damaged.
     """
 
     digests: Mapping[str, str]
@@ -65,16 +48,11 @@ class EarlierResult:
 
     @classmethod
     def read(cls, root: Path, name: str) -> EarlierResult:
-        """Read ``NAME_tracks.npz``, or else ``NAME_results.sha256`` and ``NAME_source.txt``."""
+        """Read ``NAME_tracks.npz``."""
         with contextlib.suppress(FileNotFoundError, ValueError):
             record = ResultRecord.read(root / (name + RECORD_SUFFIX))
             return cls(record.files, source_files(record.tracks)[0], record)
-        text, source = (
-            path.read_bytes().decode("utf-8", "surrogateescape") if path.is_file() else ""
-            for path in (root / (name + DIGESTS_SUFFIX), root / (name + SOURCE_SUFFIX))
-        )
-        lines = re.findall(r"^([0-9a-f]{64})  ((?:[\w-]+/)?[^/\0\n]+)$", text, re.MULTILINE)
-        return cls({file: digest for digest, file in lines}, source.partition("\0")[0].strip("\n"))
+        return cls(*read_former_record(root, name))
 
     def is_of_another_recording(self, tracks: Tracks) -> bool:
         """Return whether it was made from a file that still exists, and is not that of `tracks`."""

@@ -15,7 +15,7 @@ import numpy as np
 from components.data.formats import result_formats
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, filled_to_dense, from_dense, mean_rate, to_dense
-from components.data.formats.regions import Regions
+from components.data.formats.regions import Region, Regions, select_zones
 from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, warn
 from registry.instances import PossibleIdSwitch
@@ -66,6 +66,7 @@ class Tracks:
             frames or individuals, the methods leave the masks out.
         source_digest: identifies the content that ``source`` had; "" if unknown. Nothing is drawn
             on files that have changed since, unless a method is given them as ``source``.
+        zones: those of the file of regions, for :meth:`measure_zones`.
     """
 
     names: Sequence[str]
@@ -86,6 +87,7 @@ class Tracks:
     predicted_frames: Array | None = None
     masks: Masks | None = None
     source_digest: str = ""
+    zones: Sequence[Region] = ()
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -232,7 +234,8 @@ class Tracks:
         the times; ``dlc`` and ``dlc-h5`` nothing more. ``csv``, ``tidy`` and ``coco`` round scores
         to four decimals. All but ``npz``, ``csv`` and ``coco`` store missing scores as 1.
         ``csv``, ``tidy`` and ``coco`` keep ``filled``; elsewhere, such a point has only its score
-        of 0. Only ``npz`` keeps ``regions``, ``predicted_frames`` and ``source_digest``.
+        of 0. Only ``npz`` keeps ``regions``, ``zones``, ``predicted_frames`` and
+        ``source_digest``.
 
         Any other file of one recording that ``fit --labels`` takes can be read too, also after it
         was sorted or edited. Frame ``t`` of a video is at ``xy[t]``, and NaN if the file lacks it.
@@ -289,13 +292,31 @@ class Tracks:
             return table
         return table[np.isin(frame, self.predicted_frames)].reset_index(drop=True)
 
+    def measure_zones(self) -> list[dict[str, Any]]:
+        """Return a row for each individual in its whole arena, and in each of its `zones`.
+
+        An individual is where its keypoint ``trunk``, ``centre``, ``center``, ``centroid`` or
+        ``body`` is, or else at the mean of its points. ``pandas.DataFrame`` takes the rows.
+
+        Returns:
+            Rows with the keys ``individual``, ``region``, ``zone`` (``anywhere`` for the whole
+            arena), ``frames``, ``seconds``, ``entries``, ``distance_px`` and ``distance_cm``.
+            What cannot be known is None, such as centimetres if no zone has a ``width_cm``.
+        """
+        from zoo.results.zones import measure_zones
+
+        return measure_zones(self)
+
     def individual(self, index: int) -> Tracks:
         """Return the tracks of one individual, counted from 0, with its doubtful moments."""
         name = self.individuals and (self.individuals[index],)
         arrays = self._map_points(lambda values: values[:, index, None])
         own = (each for each in self.doubtful if index % self.xy.shape[1] in each.individuals)
         doubtful = tuple(replace(moment, individuals=(0,)) for moment in own)
-        return replace(self, **arrays, doubtful=doubtful, individuals=name, regions=None)
+        zones = select_zones(self.zones, self.regions and self.regions.region_of(index))
+        return replace(
+            self, **arrays, doubtful=doubtful, individuals=name, regions=None, zones=zones
+        )
 
     def _map_points(self, function: Callable[[Array], Array]) -> dict[str, Any]:
         """Apply a function to each field whose first axes are (T, N)."""
@@ -343,8 +364,9 @@ class Tracks:
         )
         return replace(self, **self._map_points(swap), doubtful=doubtful)
 
-    def _may_be_unrelated(self) -> bool:
-        """Return whether an individual's number says nothing about who it is in the next frame."""
+    @property
+    def may_be_unrelated(self) -> bool:
+        """Whether an individual's number says nothing about who it is in the next frame."""
         is_video = self.times is not None or (bool(self.source) and isinstance(self.source, str))
         return not self.tracked and (self.xy.shape[1] > 1 or not is_video)
 
@@ -361,7 +383,7 @@ class Tracks:
         Returns:
             The smoothed tracks, and the mean distance in pixels by which a point moved.
         """
-        if self._may_be_unrelated():
+        if self.may_be_unrelated:
             warn(Finding("not_smoothed", NOT_TRACKED + ", so they are not smoothed."), stacklevel=2)
             return replace(self, xy=self.xy.astype(np.float32)), 0.0
         before = length // 2
@@ -406,7 +428,7 @@ class Tracks:
             raise ValueError(f"a gap cannot have {max_gap} frames. Give 0 or more.")
         if not self.tracked and self.xy.shape[1] > 1:
             raise ValueError(f"{NOT_TRACKED}, so they have no gaps to fill.")
-        if self._may_be_unrelated():
+        if self.may_be_unrelated:
             finding = Finding("not_filled", NOT_TRACKED + ", so their gaps are not filled.")
             warn(finding, stacklevel=2)
             max_gap = 0
@@ -450,6 +472,7 @@ def to_labels(tracks: Tracks) -> Labels:
         doubtful=tracks.doubtful,
         calibrated=tracks.calibrated,
         regions=tracks.regions,
+        zones=tracks.zones,
         predicted_frames=tracks.predicted_frames,
         source_digest=tracks.source_digest,
     )
@@ -476,6 +499,7 @@ def from_labels(labels: Labels) -> Tracks:
         individuals=() if is_numbered and labels.regions is None else labels.individuals,
         filled=filled_to_dense(labels),
         regions=labels.regions,
+        zones=labels.zones,
         predicted_frames=labels.predicted_frames,
         source_digest=labels.source_digest,
     )

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from components.data.formats.regions import read_regions
+from components.data.formats.regions import read_regions, require_regions
 from components.data.store import writer
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore
@@ -193,6 +193,8 @@ def prepare(
         prepared = PreparedSet(folder, **result._asdict())
         if prepared.clips:
             prepared = _inspect(prepared, built)
+            if isinstance(file := arguments.get("annotations"), str):
+                _keep_undecided(folder, file)
         del built
         if prepared.new and FrameStore(folder).supervision:
             gc.collect()  # the finder's networks would hold 500 MB throughout a training
@@ -226,7 +228,7 @@ def _add_search(
     """Add how the subject is found to the arguments of ``readers/video``."""
     if isinstance(file := regions or arguments.get("regions"), str):
         # The set records the content, so that it notices another one under the same name.
-        arguments["regions"] = read_regions(file).to_dict()
+        arguments["regions"] = require_regions(read_regions(file)).to_dict()
     set_finder = arguments.get("finder")
     if chosen := finder or set_finder:
         arguments["finder"] = finder_config(chosen)
@@ -263,6 +265,16 @@ def _inspect(prepared: PreparedSet, reader: Any) -> PreparedSet:
         error.prepared = prepared
         raise error
     return prepared
+
+
+def _keep_undecided(folder: Path, labels: str) -> None:
+    """Note which points the corrections of a result leave open, so that none counts as hidden."""
+    from zoo.fewshot.labels.label_table import LABELS_FILE
+    from zoo.fewshot.labels.undecided import read_listed_undecided, write_undecided
+
+    if not (folder / LABELS_FILE).exists():  # else the labels are those of annotate
+        store = FrameStore(folder)
+        write_undecided(store, read_listed_undecided(store, labels))
 
 
 def _summarize(prepared: PreparedSet, store: FrameStore, is_own: bool) -> list[str]:

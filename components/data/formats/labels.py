@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from components.data.formats.limits import check_shape
-from components.data.formats.regions import Regions
+from components.data.formats.regions import Region, Regions
 from registry.instances import PossibleIdSwitch
 from registry.type_aliases import Array
 
@@ -77,8 +77,8 @@ class Labels:
         places: (F, 2) int, the recording of each frame and its index there. The recordings are the
             `sources`, or those given to `match_frames`, which leaves -1 where it finds no frame.
         sources: all recordings that the file describes, labelled or not.
-        media, fps, tracked, doubtful, calibrated, regions, predicted_frames: as in ``zoo.Tracks``,
-            which calls the first ``source``.
+        media, fps, tracked, doubtful, calibrated, regions, zones, predicted_frames: as in
+            ``zoo.Tracks``, which calls the first ``source``.
         format: of the file: deeplabcut, sleap, label_studio or npz; empty for the others.
         notes: what the reader has left out or changed.
         source_digest: as in ``zoo.Tracks``.
@@ -108,6 +108,7 @@ class Labels:
     doubtful: Sequence[PossibleIdSwitch] = ()
     calibrated: bool = False
     regions: Regions | None = None
+    zones: Sequence[Region] = ()
     predicted_frames: Array | None = None
     format: str = ""
     notes: tuple[str, ...] = ()

@@ -14,7 +14,7 @@ import numpy as np
 
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.labels import Labels, filled_to_dense, from_dense, to_dense
-from components.data.formats.regions import parse_regions
+from components.data.formats.regions import Regions, parse_regions
 from registry.instances import PossibleIdSwitch
 
 OPTIONAL_ARRAYS = ("scores", "sizes", "times", "filled", "predicted_frames")
@@ -40,6 +40,7 @@ def read_npz(path: str | os.PathLike[str]) -> Labels:
                 about = {key: stored[key].tolist() for key in stored.keys() - {"xy", *arrays}}
                 about["doubtful"] = json.loads(about.get("doubtful", "[]"))
         frames, fps = about["frames"], about["fps"]
+        layout = parse_regions(json.loads(about["regions"])) if "regions" in about else None
         return from_dense(
             about["names"],
             FrameNames(frames, len(xy)) if isinstance(frames, str) else frames,
@@ -53,7 +54,8 @@ def read_npz(path: str | os.PathLike[str]) -> Labels:
                 PossibleIdSwitch(t, tuple(who), why) for t, who, why in about["doubtful"]
             ),
             calibrated=bool(about.get("calibrated")),
-            regions=parse_regions(json.loads(about["regions"])) if "regions" in about else None,
+            regions=layout and layout.for_tracking(),
+            zones=layout.zones if layout else (),
             format="npz",
             source_digest=about.get("source_digest", ""),
             **arrays,
@@ -87,8 +89,10 @@ def write_npz(path: Path, labels: Labels, record: dict[str, Any] | None = None) 
         "doubtful": [[int(m.frame), [*map(int, m.individuals)], m.reason] for m in labels.doubtful],
         "calibrated": bool(labels.calibrated),
     }
-    if labels.regions is not None:
-        about["regions"] = json.dumps(labels.regions.to_dict())
+    regions = labels.regions.regions if labels.regions else ()
+    if shapes := (*regions, *labels.zones):
+        layout = Regions(shapes[0].frame_size, regions, tuple(labels.zones))
+        about["regions"] = json.dumps(layout.to_dict())
     if labels.source_digest:
         about["source_digest"] = labels.source_digest
     if record is None:

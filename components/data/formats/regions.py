@@ -1,4 +1,7 @@
-"""Regions of a frame, such as the arenas under one camera, and the YAML file that lists them."""
+"""Regions of a frame, such as the arenas under one camera, and the YAML file that lists them.
+
+Each region is tracked by itself. A zone has a shape too, but only serves to measure the tracks.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ import math
 import os
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import combinations
 from pathlib import Path
@@ -29,6 +32,7 @@ MIN_SIDE = 8  # pixels, of the part of a region that lies in the frame
 MAX_OVERLAP = 0.1  # of the smaller of two regions; it forgives a wall that was drawn into both
 MAX_REGIONS = MAX_ANIMALS = MAX_CORNERS = 1000
 MAX_COORDINATE = 10**6
+ANYWHERE = "anywhere"  # stands for the whole arena in a table of zones
 NUM_CIRCLE_CORNERS = 72  # of the outline that is drawn for a circle
 
 RegionsContent = dict[str, Any]  # of a file; a prepared set stores it, so that the file may go
@@ -40,11 +44,12 @@ class Region:
 
     Attributes:
         name: which its tracks bear.
-        animals: the most animals that it holds.
+        animals: the most animals that it holds; 0 for a zone.
         shape: rectangle, circle or polygon.
         values: left, top, right and bottom; or x, y and radius; or x and y of each corner. The
             column ``right`` and the row ``bottom`` are the first that a rectangle lacks.
         frame_size: the width and height of the frames.
+        width_cm: a zone's true extent from left to right, if it is known.
     """
 
     name: str
@@ -52,6 +57,7 @@ class Region:
     shape: str
     values: tuple[float, ...]
     frame_size: tuple[int, int]
+    width_cm: float | None = None
 
     @property
     def individuals(self) -> list[str]:
@@ -116,10 +122,16 @@ class Regions:
     Attributes:
         frame_size: the width and height of these recordings.
         regions: sorted by name, which is the order of their tracks.
+        zones: sorted by name. A file with zones needs no region.
     """
 
     frame_size: tuple[int, int]
     regions: tuple[Region, ...]
+    zones: tuple[Region, ...] = ()
+
+    def for_tracking(self) -> Regions | None:
+        """Return the regions without the zones, which change no track; None if there are none."""
+        return replace(self, zones=()) if self.regions else None
 
     @property
     def individuals(self) -> list[str]:
@@ -148,14 +160,23 @@ class Regions:
 
     def to_dict(self) -> RegionsContent:
         """Return the content of the file, which `parse_regions` takes."""
-        entries = []
-        for region in self.regions:
-            values = [int(value) if value == int(value) else value for value in region.values]
-            shape: Any = [values[i : i + 2] for i in range(0, len(values), 2)]
-            if region.shape in SHAPE_KEYS:
-                shape = dict(zip(SHAPE_KEYS[region.shape], values))
-            entries.append({"name": region.name, "animals": region.animals, region.shape: shape})
-        return {"width": self.frame_size[0], "height": self.frame_size[1], "regions": entries}
+        content: RegionsContent = {"width": self.frame_size[0], "height": self.frame_size[1]}
+        listed = {"regions": self.regions, "zones": self.zones}
+        return content | {key: [*map(_to_entry, each)] for key, each in listed.items() if each}
+
+
+def _to_entry(region: Region) -> dict[str, Any]:
+    values = [int(value) if value == int(value) else value for value in region.values]
+    shape: Any = [values[i : i + 2] for i in range(0, len(values), 2)]
+    if region.shape in SHAPE_KEYS:
+        shape = dict(zip(SHAPE_KEYS[region.shape], values))
+    numbers = {"animals": region.animals, "width_cm": region.width_cm}
+    return {"name": region.name, **{k: v for k, v in numbers.items() if v}, region.shape: shape}
+
+
+def select_zones(zones: Sequence[Region], region: Region | None) -> list[Region]:
+    """Return the zones that lie in a region, wholly or in part; all of them for the whole frame."""
+    return [z for z in zones if region is None or _measure_overlap(z, region) > MAX_OVERLAP]
 
 
 def _find_rim(mask: Array) -> tuple[Array, ...]:
@@ -190,6 +211,19 @@ def read_regions(path: str | os.PathLike[str]) -> Regions:
         raise ValueError(f"'{path}': {error}") from None
 
 
+def require_regions(given: Regions) -> Regions:
+    """Return `Regions.for_tracking`, for a command that has no use for zones.
+
+    Raises:
+        ValueError: there are only zones.
+    """
+    if (regions := given.for_tracking()) is None:
+        raise ValueError(
+            "the file of regions has only zones, which `predict` measures. Leave out --regions."
+        )
+    return regions
+
+
 def write_regions(path: Path, regions: Regions) -> None:
     """Write a file of regions atomically."""
     text = yaml.safe_dump(
@@ -203,17 +237,16 @@ def parse_regions(content: Any) -> Regions:
     """Check the content of a file of regions, whose numbers may be text.
 
     Raises:
-        ValueError: something is missing or unknown, two regions have one name or overlap, or one
-            is not in the frame.
+        ValueError: something is missing or unknown, two regions have one name or overlap, one is
+            not in the frame, or a zone is in none of them.
     """
-    fields = _get_fields(content, "the file", ("width", "height", "regions"))
+    fields = _get_fields(content, "the file", ("width", "height"), ("regions", "zones"))
     width, height = (_to_count(fields[key], key, MAX_COORDINATE) for key in ("width", "height"))
     if width * height > MAX_FRAME_PIXELS:
         raise ValueError(f"a frame cannot have {width} x {height} pixels. Correct these numbers.")
-    if not isinstance(entries := fields["regions"], list) or not 0 < len(entries) <= MAX_REGIONS:
-        raise ValueError(f"'regions' must list 1 to {MAX_REGIONS}. Begin each with '- name:'.")
-    listed = (_parse_region(entry, n, (width, height)) for n, entry in enumerate(entries, 1))
-    regions = sorted(listed, key=lambda region: natural_sort_key(region.name))
+    regions, zones = (_parse_list(fields, kind, (width, height)) for kind in ("region", "zone"))
+    if not regions and not zones:
+        raise ValueError("the file lacks regions and zones. Add one of these.")
     names: set[str] = set()
     for name in (name for region in regions for name in {region.name, *region.individuals}):
         if name.casefold() in names:
@@ -223,17 +256,45 @@ def parse_regions(content: Any) -> Regions:
         if (share := _measure_overlap(first, second)) > MAX_OVERLAP:
             raise ValueError(
                 f"the regions '{first.name}' and '{second.name}' overlap by {share:.0%}, so an "
-                "animal would be tracked in both. Draw each around one arena."
+                "animal would be tracked in both. Draw each around one arena, and list its parts "
+                "as zones."
             )
-    return Regions((width, height), tuple(regions))
+    _check_zones(zones, regions)
+    return Regions((width, height), regions, zones)
 
 
-def _parse_region(entry: Any, number: int, frame_size: tuple[int, int]) -> Region:
-    fields = _get_fields(entry, f"region {number}", ("name",), ("animals", *SHAPES))
+def _parse_list(
+    fields: Mapping[str, Any], kind: str, frame_size: tuple[int, int]
+) -> tuple[Region, ...]:
+    if not isinstance(entries := fields.get(f"{kind}s", []), list) or len(entries) > MAX_REGIONS:
+        raise ValueError(f"'{kind}s' must list 1 to {MAX_REGIONS}. Begin each with '- name:'.")
+    listed = (_parse_region(entry, kind, n, frame_size) for n, entry in enumerate(entries, 1))
+    return tuple(sorted(listed, key=lambda region: natural_sort_key(region.name)))
+
+
+def _check_zones(zones: Sequence[Region], regions: Sequence[Region]) -> None:
+    """Raise ValueError unless each zone lies in an arena, in which no other has its name."""
+    by_arena = [select_zones(zones, region) for region in regions or [None]]
+    for own in by_arena:
+        names = [ANYWHERE, *(zone.name.casefold() for zone in own)]
+        if ANYWHERE in names[1:]:
+            raise ValueError(f"'{ANYWHERE}' stands for the whole arena. Rename that zone.")
+        if repeated := [zone.name for zone in own if names.count(zone.name.casefold()) > 1]:
+            raise ValueError(f"two zones of one arena are called '{repeated[0]}'. Rename one.")
+    for zone in set(zones).difference(*by_arena):
+        raise ValueError(
+            f"the zone '{zone.name}' lies in no region, so no animal is tracked there. Move it, or "
+            "draw a region around its arena."
+        )
+
+
+def _parse_region(entry: Any, kind: str, number: int, frame_size: tuple[int, int]) -> Region:
+    own_key = "animals" if kind == "region" else "width_cm"
+    fields = _get_fields(entry, f"{kind} {number}", ("name",), (own_key, *SHAPES))
     name = fields["name"].strip() if isinstance(fields["name"], str) else ""
     if not name or re.search(r"[/\\\x00-\x1f\x7f-\x9f\ud800-\udfff]", name):
-        raise ValueError(f"region {number} needs a name of one line, without a slash.")
-    where = f"region '{name}'"
+        raise ValueError(f"{kind} {number} needs a name of one line, without a slash.")
+    where = f"{kind} '{name}'"
     if len(shapes := [shape for shape in SHAPES if shape in fields]) != 1:
         raise ValueError(f"{where} needs exactly one of {', '.join(SHAPES)}.")
     [shape] = shapes
@@ -252,7 +313,10 @@ def _parse_region(entry: Any, number: int, frame_size: tuple[int, int]) -> Regio
     if shape == "rectangle" and (values[2] <= values[0] or values[3] <= values[1]):
         raise ValueError(f"in {where}, right must exceed left, and bottom must exceed top.")
     animals = _to_count(fields.get("animals", 1), f"animals of {where}", MAX_ANIMALS)
-    region = Region(name, animals, shape, tuple(values), frame_size)
+    width_cm = _to_number(fields[own_key], f"width_cm of {where}") if "width_cm" in fields else None
+    if width_cm is not None and width_cm <= 0:
+        raise ValueError(f"width_cm of {where} must exceed 0. Measure it, or leave it out.")
+    region = Region(name, animals * (kind == "region"), shape, tuple(values), frame_size, width_cm)
     if min(region.mask.shape) < MIN_SIDE or region.mask.sum() < MIN_SIDE**2:
         raise ValueError(
             f"{where} covers less than {MIN_SIDE} x {MIN_SIDE} pixels of the frame of "

@@ -18,6 +18,7 @@ from PIL.PngImagePlugin import PngInfo
 
 # What `predict` writes, after the name of the recording.
 TABLE_SUFFIX = "_landmarks.csv"
+CORRECTIONS_SUFFIX = "_corrections.json"  # `annotate` writes this one
 MASKS_SUFFIX = "_masks"
 CUTOUT_SUFFIXES = {"webm": "_cutout.webm", "mov": "_cutout.mov", "png": "_cutout"}  # by format
 OVERLAY_SUFFIXES = ("_landmarks.mp4", "_landmarks.outdated.mp4", "_landmarks.png")

@@ -23,7 +23,7 @@ def page_points(session, clip, t):
 def annotated(data, frames=8):
     session = AnnotationSession(data, NAMES, frames)
     for clip, t in session.proposed:
-        session.set_points(clip, t, page_points(session, clip, t))
+        session.set_instances(clip, t, [page_points(session, clip, t)])
     return session
 
 

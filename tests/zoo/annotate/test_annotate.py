@@ -21,7 +21,8 @@ from tests.support.tiny.colour_animals import make_model
 from tests.support.tiny.recordings import animal, floor, walk
 from zoo.annotate.feature_matching import VIEWS, match_keypoints
 from zoo.annotate.frame_selection import find_blank_frames, select_frames
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.annotate.suggestions import load_pretrained_features
 from zoo.cli import main
 from zoo.cli.web_server import create_server
@@ -79,7 +80,7 @@ def data(prepared, tmp_path):
 def labelled(data, frames=(0, 5, 10, 15), **options):
     session = AnnotationSession(data, NAMES, **options)
     for t in frames:
-        session.set_points(0, t, ((pose(t) + 1) / 2).tolist())
+        session.set_instances(0, t, [((pose(t) + 1) / 2).tolist()])
     return session
 
 
@@ -138,7 +139,7 @@ def test_no_request_waits_for_the_backbone_and_suggestions_are_not_saved(data):
         np.testing.assert_allclose(2 * np.array(answer["points"]) - 1, pose(9), atol=HALF_PATCH)
         assert answer["note"] == ""
         assert settled(session, 1)["points"] is None  # tracking is better there
-        session.set_points(0, 0, ((pose(0)[::-1] + 1) / 2).tolist())  # corrected labels count
+        session.set_instances(0, 0, [((pose(0)[::-1] + 1) / 2).tolist()])  # corrected labels count
         nose = 2 * np.array(settled(session, 9)["points"][0]) - 1
         np.testing.assert_allclose(nose, pose(9)[3], atol=HALF_PATCH)
     assert list(columns(session.file)["nose"]) == ["clip/000000"]
@@ -154,7 +155,7 @@ def test_without_the_backbone_one_line_says_why(data, tmp_path, monkeypatch, cap
         assert answer["points"] is None
         assert "DINOv2-small is not cached and cannot be downloaded" in answer["note"]
         assert settled(session, 12) == answer
-        assert session.set_points(0, 9, [[0.5, 0.5]] * 4) == 2
+        assert session.set_instances(0, 9, [[[0.5, 0.5]] * 4]) == 2
     assert capsys.readouterr().err == answer["note"] + "\n"
 
 
@@ -189,7 +190,7 @@ def test_a_new_recording_is_proposed_and_the_labels_stay(data, tmp_path):
     session = AnnotationSession(data, num_frames=3)
     new = [frame for frame in session.proposed if frame not in before.points]
     assert [session.data.name(clip) for clip, _ in new] == 3 * ["another"]
-    session.set_points(*new[0], [[0.5, 0.5], None, None, None])
+    session.set_instances(*new[0], [[[0.5, 0.5], None, None, None]])
     after = columns(session.file)
     del after["nose"][f"another/{new[0][1]:06d}"]
     assert after == table
@@ -232,12 +233,12 @@ def test_frames_that_lack_a_new_point_are_remembered_until_they_are_checked(data
     session = labelled(data)
     session.add_point("paw")
     known = ((pose(0) + 1) / 2).tolist()
-    session.set_points(0, 0, [*known, [0.5, 0.5]])
-    session.set_points(0, 5, [*known, None])  # hidden
-    session.set_points(0, 10, [*known, None], unchecked=["paw"])
+    session.set_instances(0, 0, [[*known, [0.5, 0.5]]])
+    session.set_instances(0, 5, [[*known, "hidden"]])
+    session.set_instances(0, 10, [[*known, None]])
     session.rename_point("paw", "foot")
     later = AnnotationSession(data)
-    assert later.unchecked == {(0, 10): {"foot"}, (0, 15): {"foot"}}
+    assert later.undecided == {(0, 10): [{"foot"}], (0, 15): [{"foot"}]}
     later.remove_point("foot")
     assert not (data / "unchecked.json").exists()
     (data / "unchecked.json").write_text("[1]")
@@ -251,8 +252,8 @@ def test_points_are_added_renamed_and_removed_without_losing_a_label(data):
     session.toggle_edge("nose", "tail")
     session.add_point(" paw ")
     assert columns(session.file) == {**table, "paw": {}}
-    assert len(AnnotationSession(data).state["incomplete"]) == 4
-    session.set_points(0, 20, [None, None, None, None, [0.25, 0.5]])
+    assert len(AnnotationSession(data).state["unfinished"]) == 4
+    session.set_instances(0, 20, [[None, None, None, None, [0.25, 0.5]]])
     session.rename_point("nose", "snout")
     assert columns(session.file)["snout"] == table["nose"]
     assert AnnotationSession(data).skeleton == [("snout", "tail")]
@@ -349,7 +350,7 @@ def test_suggestions_are_corrected_and_a_point_is_added_in_a_browser(data):
             page.mouse.move(*place([0.8, -0.8]), steps=2)
             page.mouse.up()
         assert np.isnan(session.points[0, 9][1:]).all()
-        page.wait_for_selector("#frames .incomplete")
+        page.wait_for_selector("#frames .unfinished")
         page.keyboard.press("4")
         press("x")
         press("g")
@@ -371,19 +372,17 @@ def test_suggestions_are_corrected_and_a_point_is_added_in_a_browser(data):
         assert page.locator("b").count() == 0
         page.click("#connect")
         page.wait_for_selector("#connect:has-text('Remove line')")
-        assert "2 labelled frames lack a new point" in page.inner_text("#lacking")
-        assert "learned as hidden" in page.inner_text("#lacking")
+        assert "1 other frame is unfinished" in page.inner_text("#unfinished")
         page.keyboard.press("2")
         press("x")  # a change of another point does not settle the new one
-        assert session.unchecked == {(0, 0): {name}, (0, 9): {name}}
+        assert session.undecided == {(0, 0): [{name}], (0, 9): [{name, NAMES[2]}]}
         page.keyboard.press("5")
         press("x")
-        assert session.unchecked == {(0, 0): {name}}
-        page.click("#next")  # before the frame without labels
+        assert session.undecided == {(0, 0): [{name}], (0, 9): [{NAMES[2]}]}
+        page.click("#frames .unfinished")
         page.wait_for_function("t === 0")
         with page.expect_response("**/points/*/*"):
             page.mouse.click(*place([0.5, 0.5]))
-        page.wait_for_selector("#lacking:has-text('All labelled frames are checked')")
     np.testing.assert_allclose(session.points[0, 0], [*pose(0), [0.5, 0.5]], atol=0.01)
     assert list(columns(session.file)) == [*NAMES, name]
     assert session.skeleton == [(name, "left_ear")]

@@ -19,7 +19,8 @@ from tests.support.tiny import groups
 from tests.support.tiny.colour_animals import make_model
 from tests.support.tiny.groups import HEIGHT, LABELS, NAMES, WIDTH, poses
 from zoo.annotate.instances import track_instances
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.labels.label_table import labelled_instances, open_labelled
@@ -47,9 +48,9 @@ def fractions(pixels):
     return (np.asarray(pixels) + 0.5) / (WIDTH, HEIGHT)
 
 
-def label(session, t, pixels, unchecked=()):
-    points = [[None if np.isnan(p[0]) else p for p in xy] for xy in fractions(pixels).tolist()]
-    session.set_instances(0, t, points, unchecked)
+def label(session, t, pixels):
+    points = [["hidden" if np.isnan(p[0]) else p for p in xy] for xy in fractions(pixels).tolist()]
+    session.set_instances(0, t, points)
 
 
 def assert_table(file, expected, tolerance=0.01):
@@ -81,8 +82,6 @@ def test_the_table_has_individuals_only_while_a_frame_has_several(data):
         "cage/img00.png,40.00,25.00,20.00,27.00,,,,",
         "cage/img01.png,52.00,25.00,32.00,27.00,130.00,100.00,110.00,102.00",
     ]
-    with pytest.raises(ValueError, match="several animals"):
-        session.set_points(0, 1, [None, None])
     with pytest.raises(ConfigError, match="has 3 labelled animals"):
         open_labelled(data, None)
     label(session, 1, poses(1))
@@ -140,7 +139,7 @@ def test_a_point_removed_from_one_animal_does_not_go_to_a_new_one(data):
     label(session, 2, poses(2)[1::-1, :1])
     session.add_point("tail")
     assert_table(session.file, {2: [[poses(2)[1, 0], [np.nan, np.nan]], poses(2)[0]]})
-    assert AnnotationSession(data).unchecked == {(0, 2): {"tail"}}
+    assert AnnotationSession(data).unfinished == [(0, 2)]
 
 
 def test_each_animal_is_tracked_and_none_into_an_unrelated_image():
@@ -178,11 +177,11 @@ def test_a_detector_sees_the_original_frames_and_its_doubts_are_proposed(data, m
     monkeypatch.setattr("zoo.annotate.session.load", lambda *_, **__: model)
     session = AnnotationSession(data, NAMES, 1, "model")
     assert session.proposed == [(0, 7)]
-    assert session.get_points(0, 7)["instances"] == [[None, None]]
+    assert session.get_points(0, 7)["suggested"] == []
     answer = session.get_points(0, 4)
-    assert answer["guess"]
+    assert answer["instances"] == []
     centers = poses(4).mean(axis=1, keepdims=True).repeat(2, axis=1)
-    np.testing.assert_allclose(answer["instances"], fractions(centers), atol=0.01)
+    np.testing.assert_allclose(answer["suggested"], fractions(centers), atol=0.01)
 
 
 def test_a_frame_whose_recording_is_gone_is_shown_as_stored(tmp_path):
@@ -244,7 +243,7 @@ def test_animals_are_added_corrected_and_deleted_in_a_browser(data):
         page.wait_for_selector("#edit-status:has-text('Added')")
         page.keyboard.press("x")
         page.evaluate("pendingSaves")
-        assert session.unchecked == {(0, 2): {"paw"}}  # the other animal still lacks it
+        assert session.undecided == {(0, 2): [set(), {"paw"}]}  # the other animal still lacks it
         page.mouse.click(*place([125, 110]))
         assert_saved(np.concatenate((expected[1:], [[[np.nan, np.nan]], [[125, 110]]]), axis=1))
-        assert session.unchecked == {}
+        assert session.undecided == {}

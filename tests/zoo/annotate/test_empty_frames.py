@@ -11,7 +11,8 @@ from components.data.store.reader import FrameStore
 from tests.support.browser import opened
 from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES, page_points
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main, web_server
 from zoo.fewshot.labels.empty_frames import read_empty
 
@@ -43,8 +44,8 @@ def test_a_mark_is_saved_found_again_and_taken_off(data, tmp_path):
     session = AnnotationSession(moved, NAMES, 1)
     assert session.state["empty"] == [(0, 3), (0, 7)]
     assert {(0, 3), (0, 7)} <= {*session.proposed}
-    session.set_points(0, 7, [None, None])  # a point that is not visible
-    session.set_points(0, 3, POSE)
+    session.set_instances(0, 7, [[None, None]])  # a point that is not visible
+    session.set_instances(0, 3, [POSE])
     assert marks(moved) == ["clip/000007"]
     mark(session, (0, 7), empty=False)
     assert marks(moved) is None
@@ -55,9 +56,9 @@ def test_no_guess_reaches_or_passes_a_marked_frame(data):
         raise AssertionError
 
     session = AnnotationSession(data, NAMES, 1, load_features=no_features)
-    session.set_points(0, 20, page_points(session, 0, 20))
+    session.set_instances(0, 20, [page_points(session, 0, 20)])
     mark(session, (0, 24))
-    assert [session.get_points(0, t)["guess"] for t in (23, 24, 25)] == [True, False, False]
+    assert [len(session.get_points(0, t)["suggested"]) for t in (23, 24, 25)] == [1, 0, 0]
     assert session.get_suggestions(0, 24) == {"points": None, "pending": False, "note": ""}
 
 
@@ -66,7 +67,7 @@ def test_two_processes_keep_each_others_marks_and_points(data):
     mark(first, (0, 1))
     mark(second, (0, 2), (0, 3))
     mark(first, (0, 2), empty=None)  # an edit by a tab that does not know of the mark
-    first.set_points(0, 3, POSE)
+    first.set_instances(0, 3, [POSE])
     with pytest.raises(ValueError, match="placed elsewhere"):
         mark(second, (0, 3))
     assert marks(data) == ["clip/000001", "clip/000002"]
@@ -78,19 +79,19 @@ def test_two_processes_keep_each_others_marks_and_points(data):
 
 def test_points_that_another_program_adds_end_the_mark(data):
     session = AnnotationSession(data, NAMES, 1)
-    session.set_points(0, 1, POSE)
+    session.set_instances(0, 1, [POSE])
     mark(session, (0, 9))
     with session.file.open("a") as table:
         table.write("clip/000009,70,60,90,80\n")
     assert not session.handle_request("/points/0/9", None)["empty"]
-    session.set_points(0, 9, [None, None])
+    session.set_instances(0, 9, [[None, None]])
     assert marks(data) is None
 
 
 def test_neither_an_import_nor_a_backup_fills_a_marked_frame(data, tmp_path, capsys):
     session, file = AnnotationSession(data, NAMES, 1), tmp_path / "labels.csv"
     for t in (1, 3):
-        session.set_points(0, t, POSE)
+        session.set_instances(0, t, [POSE])
     session.remove_point("tail")
     mark(session, (0, 3), base=[POSE[:1]])
     assert "Left out: 1" in session.add_point("tail")
@@ -108,7 +109,7 @@ def test_marks_outlast_new_clips_and_go_to_another_set(walk_set, data, tmp_path,
     mark(early, (0, 3))
     prepare(shutil.copy(video, tmp_path / "another.mp4"), whole)
     mark(AnnotationSession(whole, NAMES, 1), (1, 5))
-    early.set_points(0, 9, POSE)  # it was opened before the clip was added
+    early.set_instances(0, 9, [POSE])  # it was opened before the clip was added
     assert marks(whole) == ["clip/000003", "another/000005"]
     cropped = AnnotationSession(data, (), 1, labels=str(early.file))
     assert marks(data) == ["clip/000003"]
@@ -190,7 +191,7 @@ def test_marking_in_a_browser(data):
         press("e")
         page.wait_for_function("countSuggestions() === 1")
 
-        other.set_points(*second, POSE)
+        other.set_instances(*second, [POSE])
         page.keyboard.press("e")
         page.wait_for_function("animal.points.every(p => p)")
         page.wait_for_selector("#status:has-text('placed elsewhere')")

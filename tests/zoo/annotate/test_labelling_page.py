@@ -19,7 +19,8 @@ from tests.support.browser import opened
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, truth
 from tests.support.zoo_packages import loadable_package
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.labels.label_table import open_labelled
@@ -37,7 +38,7 @@ def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
     assert again.names == NAMES
     assert sorted(again.points) == session.proposed
     clip, t = session.proposed[0]
-    session.set_points(clip, t, [None, None])  # all taken away
+    session.set_instances(clip, t, [[None, None]])  # all taken away
     assert len(read_labels(session.file).files) == 7
 
 
@@ -61,14 +62,14 @@ def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
 
 def test_the_last_point_can_be_taken_away(data):
     session = AnnotationSession(data, NAMES)
-    session.set_points(0, 3, [[0.5, 0.5], None])
-    assert session.set_points(0, 3, [None, None]) == 0
+    session.set_instances(0, 3, [[[0.5, 0.5], None]])
+    assert session.set_instances(0, 3, [[None, None]]) == 0
     assert AnnotationSession(data, NAMES).points == {}
 
 
 def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_path):
     session, file = AnnotationSession(data, NAMES), tmp_path / "labels.csv"
-    session.set_points(0, 3, page_points(session, 0, 3))
+    session.set_instances(0, 3, [page_points(session, 0, 3)])
     file.write_text(
         "file,tail_x,tail_y,body_x,body_y\nclip/000003,1,2,3,4\nclip/000007,90,80,70,60\n"
     )
@@ -90,17 +91,16 @@ def test_points_that_are_added_to_a_labelled_set_are_learned(walk_set, tmp_path)
     assert main([*args, "--workers", "0", "--set", f"annotations={file}"]) == 0
     assert len(open_labelled(data, None)[1].labelled) == 5
     session = AnnotationSession(data)
-    session.set_points(0, 55, page_points(session, 0, 55))
+    session.set_instances(0, 55, [page_points(session, 0, 55)])
     assert open_labelled(data, None)[1].labelled.tolist() == [0, 10, 20, 30, 40, 55]
 
 
 def test_points_of_a_near_frame_are_followed(data):
     session = AnnotationSession(data, NAMES)
-    session.set_points(0, 20, page_points(session, 0, 20))
+    session.set_instances(0, 20, [page_points(session, 0, 20)])
     result = session.get_points(0, 26)
-    assert result["guess"]
-    np.testing.assert_allclose(result["points"][0], page_points(session, 0, 26)[0], atol=0.05)
-    assert not session.get_points(0, 20)["guess"]
+    np.testing.assert_allclose(result["suggested"][0][0], page_points(session, 0, 26)[0], atol=0.05)
+    assert not session.get_points(0, 20)["suggested"]
 
 
 def test_a_bad_request_gets_a_message_and_saves_nothing(data):
@@ -236,25 +236,12 @@ def test_images_of_several_sizes_end_on_all_sides(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_page_says_what_to_do_if_annotate_has_ended(data):
-    session = AnnotationSession(data, NAMES)
-    with opened(create_server(PAGE, session.handle_request)) as page:
-        with page.expect_response("**/detail/**"):
-            page.reload()
-        page.route("**/{points,image}/**", lambda route: route.abort())
-        page.click("#next")
-        page.wait_for_selector("#status:text-matches('^The command does not answer')")
-        page.click("canvas")
-        page.wait_for_selector("#status:has-text('is not saved: The command does not answer')")
-
-
-@pytest.mark.slow
 def test_names_do_not_become_spreadsheet_formulas(walk_set, tmp_path):
     clip, data = shutil.copy(walk_set.with_name("clip.mp4"), tmp_path / "=1+1.mp4"), tmp_path / "d"
     args = ["prepare", "video", str(clip), "--out", str(data), "--size", "32"]
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     session = AnnotationSession(data, ["@nose", "-tail"])
-    session.set_points(0, 3, [[0.25, 0.5], [0.75, 0.5]])
+    session.set_instances(0, 3, [[[0.25, 0.5], [0.75, 0.5]]])
     rows = list(csv.reader(session.file.read_text().splitlines()))
     assert rows[1][1::2] == ["'@nose", "'-tail"]
     assert rows[3][0] == "'=1+1/000003"

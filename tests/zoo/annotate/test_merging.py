@@ -8,7 +8,8 @@ from tests.support.browser import opened
 from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES
 from zoo.annotate.merging import merge_edit
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.cli.web_server import create_server
 
 GONE = (np.nan, np.nan)
@@ -38,14 +39,14 @@ def test_an_edit_changes_only_what_it_has_touched(base, edited, saved, is_single
 def test_two_processes_and_a_spreadsheet_keep_each_others_labels(data):
     first, second = AnnotationSession(data, NAMES, 1), AnnotationSession(data, NAMES, 1)
     for t, session in enumerate((first, second, first)):
-        session.set_points(0, t, [[0.5, 0.5], [0.25, 0.5]])
+        session.set_instances(0, t, [[[0.5, 0.5], [0.25, 0.5]]])
     with first.file.open("a") as table:
         table.write("clip/000009,70,60,90,80\n")
     second.rename_point("tail", "tip")
     stale = {"names": list(NAMES), "instances": [[[0.1, 0.1], None]]}
     with pytest.raises(ValueError, match="changed elsewhere"):
         first.handle_request("/points/0/4", stale)
-    first.set_points(0, 5, [[0.5, 0.5], None])
+    first.set_instances(0, 5, [[[0.5, 0.5], None]])
     saved = read_labels(first.file)
     assert saved.names == ("body", "tip")
     assert [int(name[-6:]) for name in saved.files] == [0, 1, 2, 5, 9]

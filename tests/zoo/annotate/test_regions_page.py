@@ -1,4 +1,4 @@
-"""Regions are drawn in a real browser, and the guide takes four arenas from there to movement."""
+"""Arenas and zones are drawn in a real browser, and the guide measures four arenas."""
 
 import copy
 import re
@@ -121,12 +121,14 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
             "arena3": (3, "polygon", (20, 120, 120, 120, 70, 190)),
         }
         assert saved() == expected
+        page.click("#move")
         pointer.drag((50, 50), (150, 50))
         pointer.wait("Not saved: the regions")
         page.click("#undo")
         assert saved() == expected
         page.reload()
         pointer = Pointer(page, 300)
+        page.click("#move")
         pointer.drag((150, 30), (220, 40))
         pointer.drag((90, 80), (100, 100))
         page.locator(".remove").nth(2).click()
@@ -136,18 +138,51 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
         }
 
 
+@pytest.mark.slow
+def test_zones_are_drawn_in_an_arena_and_a_name_is_saved_as_it_is_typed(tmp_path):
+    write_video(video := tmp_path / "clip.mp4", [np.zeros((200, 300, 3), np.uint8)] * 3, 25)
+    session = RegionSession(video, file := tmp_path / "rig.yaml")
+    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+        pointer = Pointer(page, 300)
+        pointer.drag((10, 10), (150, 190))
+        pointer.drag((150, 10), (290, 190))
+        assert "make them zones" in page.inner_text("#border")
+        for row in range(2):
+            page.locator(".kind").nth(row).select_option("zone")
+        pointer.wait()
+        assert not page.is_visible("#border")
+        halves = read_regions(file)
+        assert [zone.values for zone in halves.zones] == [(10, 10, 150, 190), (150, 10, 290, 190)]
+        assert halves.regions == ()
+
+        page.locator(".remove").nth(1).click()
+        page.locator(".kind").select_option("arena")
+        page.click("#circle")
+        pointer.drag((80, 100), (110, 100))
+        page.locator(".width").nth(1).fill("12.5")
+        page.locator(".name").nth(1).fill("")
+        page.keyboard.type("centre")  # the cursor stays in the field
+        pointer.wait()
+    [arena], [zone] = read_regions(file).regions, read_regions(file).zones
+    assert arena.values == (10, 10, 150, 190)
+    assert (zone.name, zone.values, zone.width_cm) == ("centre", (80, 100, 30), 12.5)
+
+
 @pytest.mark.exhaustive
 def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("clips").mkdir()
     trunks = film_arenas("clips/one.mp4", 0, LENGTH)
-    for file, wall in ("rig.yaml", 0), ("floors.yaml", WALL):
-        session = RegionSession("clips/one.mp4", file)
-        with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
-            pointer = Pointer(page, 2 * SIDE)
+    session = RegionSession("clips/one.mp4", "rig.yaml")
+    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+        pointer = Pointer(page, 2 * SIDE)
+        for inset in 0, WALL + (SIDE - 2 * WALL) / 4:
             for corner in CORNERS[::-1]:
-                pointer.drag(corner + wall, corner + SIDE - wall)
-            pointer.wait()
+                pointer.drag(corner + inset, corner + SIDE - inset)
+        for row in range(4, 8):
+            page.locator(".name").nth(row).fill("centre")
+            page.locator(".width").nth(row).fill("20")
+        pointer.wait()
     regions = read_regions("rig.yaml").regions
     trunks, corners = trunks[:, ::-1], CORNERS[::-1]
     np.testing.assert_allclose([r.values for r in regions], np.c_[corners, corners + SIDE], atol=1)
@@ -164,12 +199,13 @@ def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, mo
 
     exec(re.search(r"```python\n(.*?)```", guide, re.S)[1], {})
     table, floor = pandas.read_csv("arenas.csv"), SIDE - 2 * WALL
-    np.testing.assert_allclose(table.tracked_s, (LENGTH - np.array(ENTERS[::-1])) / FPS, atol=0.01)
+    whole, centre = (table[table.zone == name] for name in ("anywhere", "centre"))
+    np.testing.assert_allclose(whole.seconds, (LENGTH - np.array(ENTERS[::-1])) / FPS, atol=0.01)
     depth = (floor / 4 - np.abs(trunks - corners - SIDE / 2)).min(axis=-1)  # in the centre
-    seconds, measured = (depth > 0).sum(axis=0) / FPS, table.centre_s.to_numpy()
+    seconds, measured = (depth > 0).sum(axis=0) / FPS, centre.seconds.to_numpy()
     assert seconds.sum() > 2
     # In so short a video, the few frames within a pixel or two of the border do not average out.
     unsure = (np.abs(depth) < 2).sum(axis=0) / FPS
     assert (np.abs(measured - seconds) <= 0.02 * seconds + unsure).all(), (measured, seconds)
     walked = np.nansum(np.linalg.norm(np.diff(trunks, axis=0), axis=-1), axis=0) * 40 / floor
-    np.testing.assert_allclose(table.distance_cm, walked, rtol=0.15)
+    np.testing.assert_allclose(whole.distance_cm, walked, rtol=0.15)

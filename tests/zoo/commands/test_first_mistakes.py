@@ -65,7 +65,7 @@ def test_annotate_suggests_a_fit_once_there_are_labels_and_into_a_free_folder(mo
         return capsys.readouterr().out.splitlines()[-1]
 
     assert last_line().endswith("0 frames have points")
-    AnnotationSession("data/mouse", ["nose"], 1).set_points(0, 0, [[0.5, 0.5]])
+    AnnotationSession("data/mouse", ["nose"], 1).set_instances(0, 0, [[[0.5, 0.5]]])
     assert last_line() == "next: keypoint-zoo fit data/mouse --out work_dirs/mouse"
     touch("work_dirs/mouse/fit.log")
     assert last_line() == "next: keypoint-zoo fit data/mouse --out work_dirs/mouse_2"

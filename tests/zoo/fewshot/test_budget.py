@@ -244,7 +244,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
         assert zoo.predict(stopped, data).xy.shape == (60, 1, 2, 2)
         session = AnnotationSession(data, (), 15, str(stopped))
         assert session.get_points(*next(f for f in session.proposed if f not in session.points))[
-            "guess"
+            "suggested"
         ]
     frozen = weights(stopped)
     zoo.fit(data, stopped, options=TINY)

@@ -99,11 +99,10 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     more = AnnotationSession(data, NAMES, 4, str(out))  # its guesses, to be corrected
     new = next(at for at in more.proposed if at not in more.points)
     guess = more.get_points(*new)
-    assert guess["guess"]
     images = model.preprocess(more.data.image(*new)).images  # tensors are taken without a warning
     xy = (model.predict(images).landmarks.xy[0] + 1) / 2
-    np.testing.assert_allclose(guess["points"], xy, atol=1e-5)
-    more.set_points(*new, guess["points"])
+    np.testing.assert_allclose(guess["suggested"][0], xy, atol=1e-5)
+    more.set_instances(*new, [guess["suggested"][0]])
     monkeypatch.chdir(data.parent)
     assert main(args) == 2
     assert "has learned from other labels" in capsys.readouterr().err
@@ -127,7 +126,7 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
     xy = model.predict(images).landmarks.xy
     true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
     for t in range(0, 60, 2):
-        session.set_points(0, t, ((true[t] + 1) / 2).tolist())
+        session.set_instances(0, t, [((true[t] + 1) / 2).tolist()])
     args = ["fit", str(data), "--out", str(out), *SMALL_ARGS, "model.feature_encoder=none"]
     assert main([*args, "--model", "forecast-puppets"]) == 2
     assert "has no landmarks of its own" in capsys.readouterr().err
@@ -187,7 +186,7 @@ def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
 def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
     session = AnnotationSession(data, NAMES)
     for t in range(0, 60, 10):
-        session.set_points(0, t, page_points(session, 0, t))
+        session.set_instances(0, t, [page_points(session, 0, t)])
     cfg = load_config(
         "named_frames", default_options(data, session.file, ["width=4", "image_size=32"])
     )
@@ -211,7 +210,7 @@ def test_what_is_missing_is_reported(data, tmp_path, capsys):
         "fit", str(data), "--model", "any", "--out", str(tmp_path / "a")
     )
     for clip, t in AnnotationSession(data, NAMES, 5).proposed:
-        session.set_points(clip, t, [[0.5, 0.5], None])
+        session.set_instances(clip, t, [[[0.5, 0.5], None]])
     assert "no frame has the point tail" in error_text(
         "fit", str(data), "--out", str(tmp_path / "a")
     )
@@ -409,7 +408,7 @@ def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, caps
     """The body is removed, a point is added, and the tail thus comes first."""
     session = AnnotationSession(data, ("tail", "back"))
     for t in range(0, 60, 10):
-        session.set_points(0, t, [page_points(session, 0, t)[1], [0.5, 0.4]])
+        session.set_instances(0, t, [[page_points(session, 0, t)[1], [0.5, 0.4]]])
     args = ["fit", str(data), "--out", str(tmp_path / "more"), *TINY_ARGS]
     assert main([*args, "--init", "factorized-puppets"]) == 2
     assert "has another network than fit trains" in capsys.readouterr().err
@@ -452,7 +451,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     session = AnnotationSession(data, NAMES)
     for clip, t in ((0, 5), (0, 25), (0, 45), (1, 10), (1, 50)):
-        session.set_points(clip, t, page_points(session, clip, t))
+        session.set_instances(clip, t, [page_points(session, clip, t)])
     monkeypatch.setattr("zoo.fewshot.training.pseudo_labels.MIN_MASS", 0.0)
     monkeypatch.setattr("zoo.fewshot.detection.crops.MIN_DETECTION_SCORE", 0.0)
     # a backbone that the user has asked for is never left out

@@ -103,7 +103,7 @@ def test_the_next_frame_is_the_least_confident_that_shows_the_subject():
 def data(walk_set, tmp_path):
     data = shutil.copytree(walk_set, tmp_path / "set")
     session = AnnotationSession(data, (*NAMES, "hidden"), 1)
-    session.set_points(0, 20, [*page_points(session, 0, 20), None])
+    session.set_instances(0, 20, [[*page_points(session, 0, 20), None]])
     return data
 
 
@@ -138,7 +138,7 @@ def test_photographs_need_four_labels(tmp_path):
         cv2.imwrite(f"{tmp_path}/photos/{number}.png", cv2.resize(np.uint8(noise), (96, 96)))
     args = ["prepare", "video", str(tmp_path / "photos"), "--out", str(tmp_path / "set")]
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
-    AnnotationSession(tmp_path / "set", NAMES, 1).set_points(0, 0, [[0.3, 0.3], [0.6, 0.6]])
+    AnnotationSession(tmp_path / "set", NAMES, 1).set_instances(0, 0, [[[0.3, 0.3], [0.6, 0.6]]])
     with pytest.raises(ConfigError, match="Label at least 4"):
         open_labelled(tmp_path / "set", None)
 

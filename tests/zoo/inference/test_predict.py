@@ -128,8 +128,6 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
     assert {path.name for path in (tmp_path / "cut").iterdir()} - {
         "clip_doubtful.csv",  # of several individuals
         "clip_tracks.npz",
-        "clip_results.sha256",  # of one
-        "clip_source.txt",
     } == {"clip_landmarks.csv", "clip_landmarks.mp4"}
 
 

@@ -17,7 +17,7 @@ from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from tests.support.tiny.colour_animals import draw, make_model
-from zoo.annotate.proofreading import ProofreadingSession
+from zoo.annotate.result_session import ResultSession
 from zoo.cli import main
 from zoo.inference.chain.loop import Chain
 from zoo.results.result_files import ResultFiles
@@ -199,12 +199,15 @@ def test_tracks_bear_the_names_of_the_identities(predict, capsys):
 def test_swaps_stay_in_a_region_and_survive_a_new_prediction(predict):
     words = "clip.mp4 --regions rig.yaml --frames 6:30:2"
     assert predict(words) == 0
-    session = ProofreadingSession("out/clip_landmarks.csv")
+    session = ResultSession("out/clip_landmarks.csv")
     before = session.results.tracks
     with pytest.raises(ValueError, match="different regions"):
         session.handle_request("/swap", [0, 1, 10])
     state = session.handle_request("/swap", [1, 2, 6])
-    assert (state["names"], state["predicted"]) == (list(NAMES), list(range(6, 30, 2)))
+    assert (state["result"]["individuals"], state["result"]["predicted"]) == (
+        list(NAMES),
+        list(range(6, 30, 2)),
+    )
     session.close()
     assert len(VideoReader(session.results.redraw_overlay())) == 12
     for again in (words, f"{words} --fill-gaps 2 --no-video"):

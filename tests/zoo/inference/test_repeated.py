@@ -15,6 +15,7 @@ from components.data.media.video_writer import write_video
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.cli import main
 from zoo.results.result_files import ResultFiles
+from zoo.results.result_record import EarlierResult
 
 POSE = [(60, 40), (32, 40)]
 
@@ -40,7 +41,7 @@ def test_swaps_survive_a_new_prediction_or_are_kept_beside_it(predict, tmp_path,
     table = "out/clip_landmarks.csv"
     assert predict("clip.mp4", "--individuals", "2") == 0
     predicted, results = zoo.Tracks.load(table).xy, ResultFiles(table)
-    results.save(results.tracks.swapped(0, 1, 2))
+    results.swap(0, 1, 2)
     corrected = np.concatenate((predicted[:2], predicted[2:, ::-1]))
     for formats in (["npz"], ["tidy"]):
         assert predict("clip.mp4", "--individuals", "2", "--format", *formats) == 0
@@ -61,13 +62,48 @@ def test_swaps_survive_a_new_prediction_or_are_kept_beside_it(predict, tmp_path,
     assert (tmp_path / "out/clip_corrected_2/clip_landmarks.csv").read_bytes() == edited
 
 
+def test_corrected_points_outlast_any_new_prediction(predict, tmp_path, capsys):
+    write_video("clip.mp4", [draw(poses) for poses in truth()[:5]], 25)
+    table = "out/clip_landmarks.csv"
+    assert predict("clip.mp4", "--individuals", "2") == 0
+    expected, results = zoo.Tracks.load(table).xy, ResultFiles(table)
+    results.correct(3, np.array([[(5.5, 6), (np.inf, np.inf)], [(np.nan, np.nan)] * 2]))
+    expected[3, 0] = (5.5, 6), (np.nan, np.nan)  # and annotate is killed before it writes tables
+    for words in ("--frames :2", "--individuals 3 --smooth 3", "--individuals 2 --format tidy"):
+        assert predict("clip.mp4", *words.split()) == 0
+        said = capsys.readouterr().err
+        assert ("corrections stay in" if "frames" in words else "of 1 frame are kept") in said
+        if "frames" not in words:
+            np.testing.assert_array_equal(zoo.Tracks.load(table).xy[3, 0], expected[3, 0])
+    for file in table, "out/clip_landmarks_tidy.csv":
+        np.testing.assert_allclose(zoo.Tracks.load(file).xy, expected, atol=1e-3)
+    assert not list(tmp_path.glob("out/*_corrected_*"))
+
+    corrections = Path("out/clip_corrections.json").read_bytes()
+    write_video("clip.mp4", [draw(poses) for poses in truth()[1:6]], 25)
+    assert predict("clip.mp4", "--individuals", "2") == 0
+    assert np.isfinite(zoo.Tracks.load(table).xy).all()
+    assert Path("out/clip_replaced_1/clip_corrections.json").read_bytes() == corrections
+
+
+def test_a_corrected_photo_keeps_its_points_when_its_folder_grows(predict, tmp_path):
+    save_photos(tmp_path / "photos", 3)
+    Path("photos/0.png").rename("later.png")
+    assert predict("photos", "--individuals", "1") == 0
+    ResultFiles("out").correct(0, np.array([[(5, 6), (7, 8.0)]]))
+    Path("later.png").rename("photos/0.png")
+    assert predict("photos", "--individuals", "1") == 0
+    xy = zoo.Tracks.load("out/photos_landmarks.csv").xy[:, 0]
+    np.testing.assert_allclose(xy, [POSE, [(5, 6), (7, 8)], np.add(POSE, 20)], atol=2)
+
+
 def test_an_edited_result_of_one_animal_is_kept_beside_the_new_one(predict, tmp_path, capsys):
     save_photos(tmp_path / "photos", 2)
     table, words = Path("out/photos_landmarks.csv"), ("photos", "--individuals", "1")
     assert predict(*words, "--min-score", "0.99999") == 0
     first = table.read_bytes()
     digest = hashlib.sha256(first).hexdigest()
-    assert Path("out/photos_results.sha256").read_text() == f"{digest}  photos_landmarks.csv\n"
+    assert EarlierResult.read(Path("out"), "photos").digests == {"photos_landmarks.csv": digest}
     assert predict(*words, "--format", "tidy") == 0
     fresh = table.read_bytes()
     assert fresh != first
@@ -87,7 +123,7 @@ def test_a_table_without_a_digest_is_kept_unless_it_equals_the_new_one(predict, 
     table, words = Path("out/photos_landmarks.csv"), ("photos", "--individuals", "1")
     assert predict(*words) == 0
     for note in (b"", b"a note\n"):
-        Path("out/photos_results.sha256").unlink()
+        Path("out/photos_tracks.npz").unlink()
         table.write_bytes(edited := table.read_bytes() + note)
         assert predict(*words) == 0
         assert ("may have been corrected" in capsys.readouterr().err) == bool(note)

@@ -186,7 +186,7 @@ def test_a_swap_by_proofreading_anchors_the_tracks_of_another_model(
         return ResultFiles(result.table)
 
     files = predict()
-    files.save(files.tracks.swapped(0, 1, 36))
+    files.swap(0, 1, 36)
     for _ in range(2):
         model.encoder.gain.data *= 0.8
         xy = predict().tracks.xy

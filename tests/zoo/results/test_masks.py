@@ -207,7 +207,7 @@ def test_the_command_writes_masks_that_follow_a_corrected_identity(data, truth, 
     command = ["predict", "factorized-puppets", str(data), "--out", str(tmp_path), "--no-video"]
     assert main(command) == 0
     result = ResultFiles(tmp_path / "clip_landmarks.csv")
-    result.save(result.tracks.swapped(0, 1, 5))
+    result.swap(0, 1, 5)
     assert main([*command, "--masks", "--cutout", "png"]) == 0
     for t, individual in ((4, 0), (5, 1)):
         with Image.open(tmp_path / "clip_masks" / f"{t:06d}.png") as image:

@@ -330,7 +330,7 @@ def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):
         ]
         OutputFolder(tmp_path, []).write("clip", later, [])
         names = {path.name for path in tmp_path.iterdir()}
-        assert names == {"clip_landmarks.csv", "clip_results.sha256"}
+        assert names == {"clip_landmarks.csv", "clip_tracks.npz"}
 
 
 @pytest.mark.filterwarnings("default")

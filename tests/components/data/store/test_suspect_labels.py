@@ -13,7 +13,8 @@ from components.readers.coco import COCO
 from components.readers.video import Video
 from tests.support.browser import opened
 from tests.support.readers.walking_mouse import NAMES, POINTS, write_coco, write_frames
-from zoo.annotate.session import PAGE, AnnotationSession
+from zoo.annotate.serving import PAGE
+from zoo.annotate.session import AnnotationSession
 from zoo.cli.web_server import create_server
 from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions, assign_folds
 from zoo.fewshot.evaluation.report import summarize
@@ -105,7 +106,7 @@ def test_annotate_proposes_them_first(session):
 def test_the_page_opens_them_one_by_one(session):
     with opened(create_server(PAGE, session.handle_request, 0)) as page:
         page.wait_for_selector("#note:has-text('seem to be exchanged')")
-        page.evaluate("nextUnlabelledFrame()")
+        page.evaluate("nextProposedFrame()")
         page.wait_for_selector("#note:has-text('left_ear is 1')")
 
 
