@@ -58,7 +58,7 @@ nav:
       - Landmarks without labels: guides/own-video.md
       - Animation: guides/animation.md
       - Prediction: guides/predict.md
-      - Arenas and analysis: guides/arenas.md
+      - Arenas and zones: guides/arenas.md
       - Datasets and labels: guides/data.md
       - Train a published method: guides/training.md
       - Evaluation: guides/evaluation.md

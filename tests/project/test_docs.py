@@ -137,7 +137,8 @@ def visit(server, *, browser):
         assert b"<title>" in urlopen(address).read()
         state = json.load(urlopen(f"{address}state"))
         for clip, t in state.get("proposed", ()):
-            points = json.dumps([[0.4, 0.6]] * len(state["names"])).encode()
+            body = {"names": state["names"], "instances": [[[0.4, 0.6]] * len(state["names"])]}
+            points = json.dumps(body).encode()
             headers = {"Content-Type": "application/json"}
             assert urlopen(Request(f"{address}points/{clip}/{t}", points, headers)).status == 200
         server.shutdown()
@@ -164,8 +165,7 @@ def workspace(tmp_path, monkeypatch):
         for i in range(8):
             cv2.imwrite(f"{folder}/{i}.png", frame(2 * i)[..., ::-1])
     arena = "{name: a, circle: {x: 48, y: 40, radius: 40}}"
-    for name in "rig.yaml", "floors.yaml":
-        Path(name).write_text(f"width: 96\nheight: 80\nregions: [{arena}]")
+    Path("rig.yaml").write_text(f"width: 96\nheight: 80\nregions: [{arena}]")
     cv2.imwrite("photo.jpg", frame(20)[..., ::-1])
     cv2.imwrite("other.jpg", frame(34)[..., ::-1])
     for name, chosen in {"fit": range(0, 8, 2), "test": range(1, 8, 2), "poses": range(8)}.items():
