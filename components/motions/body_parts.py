@@ -93,11 +93,12 @@ class BodyParts(nn.Module):
         source (B or 1, 3, H, W), Landmarks (B, 15, 2) of driving, those of the source -> Motion
         with the trunk's grid. Its extra has, for the P = 12 parts of ``encoders/body_parts``:
         ``affines`` (B, P, 2, 3) from driving to source, ``donors`` (B, P), the part of the source
-        that each is drawn from, and ``depths`` (B, P)
+        that each is drawn from, and ``depths`` (B, P). Its ``joints`` (B, 15, 2) are where the
+        joints are drawn, since a limb cannot reach every place
     Source: none. Related: Balakrishnan et al., Synthesizing Images of Humans in Unseen Poses (2018)
     """
 
-    fills = ("extra.affines", "extra.donors", "extra.depths")
+    fills = ("extra.affines", "extra.donors", "extra.depths", "extra.joints")
 
     def __init__(self, *, shift_tolerance: float = 0.006, turn_tolerance: float = 0.04) -> None:
         super().__init__()
@@ -139,9 +140,10 @@ class BodyParts(nn.Module):
         depths = depths.index_copy(
             1, donors.new_tensor([HEAD]), depths[:, [HEAD]].clamp_min(EPSILON)
         )
+        joints = _find_drawn_joints(maps, moved, before, after) / half
         return Motion(
             grid=transform(trunk[..., :2], cells) + trunk[..., 2],
-            extra={"affines": affines, "donors": donors, "depths": depths},
+            extra={"affines": affines, "donors": donors, "depths": depths, "joints": joints},
         )
 
     def _keep_still(self, before: _Body, after: _Body) -> _Body:
@@ -268,6 +270,17 @@ def _find_bone(
     return torch.stack(
         (start, start + bone.where(after.weights[:, [part.end]] > 0, unknown)), dim=1
     )
+
+
+def _find_drawn_joints(
+    maps: dict[int, _Map], bones: dict[int, Tensor], before: _Body, after: _Body
+) -> Tensor:
+    """Return where the moved parts have the joints (B, K, 2); unknown ones stay as given."""
+    joints = {joint: maps[TRUNK](before.xy[:, joint]) for joint in TRUNK_JOINTS}
+    joints |= {joint: maps[HEAD](before.xy[:, joint]) for joint in (HEAD_TOP, HEAD_CENTER)}
+    joints |= {PARTS[index].end: bone[:, 1] for index, bone in bones.items() if index not in HANDS}
+    drawn = torch.stack([joints[joint] for joint in range(len(JOINTS))], dim=1)
+    return drawn.where(after.weights[..., None] > 0, after.xy)
 
 
 def _map_bone(

@@ -226,13 +226,17 @@ class Articulated(RenderingPipeline):
         return lambda frames: drive(frames)  # a loaded model sets its mode only for a function
 
     @torch.no_grad()
-    def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:
+    def renderer(
+        self, source: Tensor, source_pose: Landmarks | None = None
+    ) -> Callable[[Landmarks], Outputs]:
         """Return a function that draws whole pictures in poses, and warns once of each limit.
+
+        ``source_pose`` is what `find_subject` has found in these pictures, at any size.
 
         Shapes:
             (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
         """
-        source_pose, told = self._find_or_warn(source), set()
+        source_pose, told = source_pose or self._find_or_warn(source), set()
         render = self._make_renderer(source, source_pose)
 
         @torch.no_grad()

@@ -36,7 +36,8 @@ class Renders(Protocol):
     ``find_subject(pictures, where)`` returns the poses of whole pictures, and raises a ValueError
     that names ``where`` if one has no subject. ``retarget(pose, source_pose, found)`` returns the
     pose of another picture, which was ``found`` before any edit, as the source's subject would take
-    it. The ``extra`` of its landmarks has the subject's ``mask``. See ``pipelines/articulated``.
+    it. The ``extra`` of its landmarks has the subject's ``mask``. If its ``renderer`` takes a
+    ``source_pose``, it gets what ``find_subject`` has found. See ``pipelines/articulated``.
     """
 
     working_size: int | None = None
@@ -52,7 +53,8 @@ class Renders(Protocol):
         """Encode images (B, 3, H, W) once, and return a function that draws them in given poses.
 
         That function takes B poses, or any number if B is 1. It returns Outputs with ``render``
-        of the source's size in [0, 1], and with ``layers`` if there are ``layer_names``.
+        of the source's size in [0, 1], and with ``layers`` if there are ``layer_names``. If not
+        every pose can be reached, ``motion.extra.joints`` (B, K, 2) are the landmarks as drawn.
         """
 
 

@@ -16,8 +16,9 @@ from registry.errors import ConfigError
 from tests.support.spots import POINTS, SIZE, draw_spots, find_spots, to_pixels
 from zoo.models.publishing.package_run import package_run
 from zoo.rendering.animate import animate
-from zoo.rendering.edit_pose import edit, swap
+from zoo.rendering.edit_pose import edit
 from zoo.rendering.forecast import forecast
+from zoo.rendering.swap import swap
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on")
 

@@ -79,14 +79,19 @@ def run(
     if layer != "render" and out is None:
         raise UsageError("--layer needs --out. The page has its own choice of layers.")
     notice("importing torch ...", passing=True)
+    from registry.limits import MAX_EDITED_FRAMES
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
-    from zoo.rendering.edit_pose import PAGE, Editor, write_edit
+    from zoo.rendering.edit_page import PAGE, EditPage
+    from zoo.rendering.edit_pose import Editor, write_edit
 
     if out is None:
         with use_device(device):
             editor = Editor(ref, inputs, box, crop=crop, subject=subject)
-        run_server(create_server(PAGE, editor.handle_request, port), browser=not no_browser)
+        if len(editor.frames) == MAX_EDITED_FRAMES:
+            notice(f"the page shows only the first {MAX_EDITED_FRAMES} frames.")
+        server = create_server(PAGE, EditPage(editor).handle_request, port)
+        run_server(server, browser=not no_browser)
         return CommandResult({"frames": len(editor.frames)}, [])
     moves: dict[Any, Sequence[float]] = {
         int(m[1]) if m[1].isdecimal() else m[1]: (float(m[2]), float(m[3])) for m in matches if m

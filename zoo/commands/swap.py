@@ -47,7 +47,7 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from registry.wording import format_count
-    from zoo.rendering.edit_pose import swap
+    from zoo.rendering.swap import swap
 
     with use_device(device):
         count = swap(ref, images, out, box=box, crop=crop, subject=subject)

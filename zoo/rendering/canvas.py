@@ -182,6 +182,20 @@ class Canvas:
         """The picture without its subject, if that is known; it replaces a model's background."""
         return self.find_backdrop() if self.find_backdrop else None
 
+    def reduced(self, side: int) -> Canvas:
+        """Return the window alone, with at most so many pixels along its longer side."""
+        factor = min(side / max(self.window[2:]), 1)
+        width, height = (max(round(factor * length), 1) for length in self.window[2:])
+
+        def reduce(region: Image) -> Image:
+            return np.asarray(cv2.resize(region, (width, height), interpolation=cv2.INTER_AREA))
+
+        canvas = Canvas(reduce(self.region), (0, 0, width, height))
+        if self.backdrop is not None:
+            behind = Canvas(self.backdrop, self.window, cv2.BORDER_REPLICATE)
+            canvas.backdrop = reduce(behind.region)
+        return canvas
+
     def row_height(self, other: Canvas) -> int:
         """Return the height at which this picture and another are shown side by side."""
         return self.size[1]
@@ -239,17 +253,6 @@ class Canvas:
     def _replaces_background(self, outputs: Outputs) -> bool:
         return has_field(outputs, "layers.mask") and self.backdrop is not None
 
-    def over_backdrop(self, outputs: Outputs) -> Outputs:
-        """Return the outputs for the window, with `backdrop` as their background if it is known."""
-        if not has_field(outputs, "layers.mask") or self.backdrop is None:
-            return outputs
-        layers: Layers = need(outputs, "layers")
-        region = Canvas(self.backdrop, self.window, cv2.BORDER_REPLICATE).region
-        background = torch.from_numpy(region).permute(2, 0, 1).to(layers.foreground) / 255
-        background = background.expand_as(layers.foreground)
-        render = torch.lerp(background, layers.foreground, need(layers, "mask"))
-        return replace(outputs, render=render, layers=replace(layers, background=background))
-
 
 class SquareCanvas(Canvas):
     """What a model without a ``working_size`` sees of a picture, as ``Preprocess.fitted`` gives."""
@@ -259,6 +262,10 @@ class SquareCanvas(Canvas):
         super().__init__(square, (0, 0, width, height))
         self.size = self.region_size = display_size(affine, (height, width))
         self.magnification, self._affine = max(1, DISPLAY_SIZE // max(height, width)), affine
+
+    def reduced(self, side: int) -> Canvas:
+        """Return itself, since the model draws at no other size."""
+        return self
 
     def row_height(self, other: Canvas) -> int:
         return max(self.size[1], other.size[1])

@@ -1,9 +1,7 @@
-"""Reconstruct images in another pose: with moved landmarks, or in each other's poses."""
+"""Reconstruct images with moved landmarks."""
 
 from __future__ import annotations
 
-import re
-import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -21,23 +19,21 @@ from components.data.media.skipped_files import report_all_but_images
 from components.data.subjects.find import MOTION_FINDER
 from components.rendering.animation import as_renders, find_poses
 from components.rendering.methods import finds_subject
-from components.visualization.images import encode_png, to_uint8, write_png
+from components.visualization.images import write_png
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
-from registry.findings import Finding, KeypointZooWarning, warn, with_origin
+from registry.findings import Finding
 from registry.io.folders import claim_file
+from registry.limits import MAX_EDITED_FRAMES
+from registry.optional_methods import accepts
 from registry.runtime.progress import write_line
-from registry.runtime.threads import take_turns
 from registry.type_aliases import Array
 from zoo.models.load import best_device, load
-from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer, select_layer
+from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer
 from zoo.rendering.display_aspect import Image, resize
 from zoo.rendering.driving import DrivingVideo
 from zoo.rendering.factorization import ALL_LAYERS, draw_factorization
 from zoo.rendering.subject_windows import SubjectWindows
-
-PAGE = Path(__file__).with_name("edit_pose.html")
-MAX_FRAMES = 600  # that an editor holds in memory
 
 
 class Editor:
@@ -45,7 +41,7 @@ class Editor:
 
     Args:
         ref: as for ``zoo.load``.
-        inputs: images, folders of images and videos; their first `MAX_FRAMES` frames are used.
+        inputs: images, folders of images and videos; only the first `MAX_EDITED_FRAMES` frames.
         box: (left, top, width, height) in pixels: the part of each frame to work on, for a model
             with a ``working_size``. Such a model renders frames at their own size.
         crop: instead of a box, find the subject of each input as ``prepare video`` does. In a
@@ -55,8 +51,9 @@ class Editor:
     Attributes:
         frames: as the model sees them, (S, S, 3) uint8 RGB.
         affines: from pixels of the originals to [-1, 1], (2, 3) each.
+        origins: the input of each frame, and its number there.
         layers: those of `LAYERS` that the model has.
-        landmarks: a function from a frame's index to its landmarks.
+        landmarks, canvas: functions from a frame's index to its landmarks, and to its `Canvas`.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not reconstruct images.
@@ -91,11 +88,11 @@ class Editor:
         for path in inputs:
             report_all_but_images(Path(path))
         fitted = chain.from_iterable(map(self._iter_fitted, inputs))
-        self.frames, self.affines, self._origins = zip(*islice(fitted, MAX_FRAMES))
-        self._canvas = lru_cache(maxsize=8)(self._open_canvas)
+        self.frames, self.affines, self.origins = zip(*islice(fitted, MAX_EDITED_FRAMES))
+        self.canvas = lru_cache(maxsize=8)(self._open_canvas)
         self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
-        self._renderer = lru_cache(maxsize=1)(self._make_renderer)
+        self._renderer = lru_cache(maxsize=1)(self.make_renderer)
 
     def _read(self, path: str | Path) -> Iterator[Image]:
         return iter_displayed(path, background=self._drawing.background)
@@ -111,7 +108,7 @@ class Editor:
             if finder == {"type": MOTION_FINDER}:  # it finds nothing in a single picture
                 finder = None
             subject = preprocess.choose_subject(self._subject)
-            search = crop_scale, background, finder, subject, MAX_FRAMES
+            search = crop_scale, background, finder, subject, MAX_EDITED_FRAMES
             self._windows[path] = SubjectWindows(Path(path), fps, *search)
         for position, frame in enumerate(self._read(path)):
             if self._crops:
@@ -132,16 +129,25 @@ class Editor:
 
     @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
-        image = self._drawing.to_tensor([self._canvas(number).region])
+        image = self._drawing.to_tensor([self.canvas(number).region])
         if not self._finds_subject:
             return find_poses(self._renders, image)
-        path, position = self._origins[number]
+        path, position = self.origins[number]
         where = f"frame {position} of '{path}'" if position else f"'{path}'"
         pose: Landmarks = self.model.find_subject(image, where)
         return pose
 
-    def _make_renderer(self, number: int) -> Callable[[Landmarks], Outputs]:
-        return self._renders.renderer(self._drawing.to_tensor([self._canvas(number).region]))
+    @torch.no_grad()
+    def make_renderer(
+        self, number: int, region: Image | None = None
+    ) -> Callable[[Landmarks], Outputs]:
+        """Return a function that draws a frame, or a reduced copy of its region, in poses."""
+        source = self._drawing.to_tensor([self.canvas(number).region if region is None else region])
+        renderer: Callable[..., Callable[[Landmarks], Outputs]] = self._renders.renderer
+        if self._finds_subject and accepts(renderer, source, source_pose=None):
+            # a second search would take time, and find other joints in a reduced copy
+            return renderer(source, source_pose=self.landmarks(number))
+        return renderer(source)
 
     def find_shown(self, number: int) -> Array:
         """Return which landmarks (K,) of a frame count; a model leaves out those beyond it."""
@@ -152,7 +158,7 @@ class Editor:
 
     def _open_canvas(self, number: int) -> Canvas:
         """Read a frame again if its own size is needed: all of them might not fit into memory."""
-        path, position = self._origins[number]
+        path, position = self.origins[number]
 
         def read() -> Image:
             return next(islice(self._read(path), position, None))
@@ -162,44 +168,31 @@ class Editor:
         return self._drawing.reopen((self.frames[number], self.affines[number]), read)
 
     @torch.no_grad()
-    def reconstruct(
-        self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
-    ) -> torch.Tensor:
-        """Render a frame from its landmarks.
-
-        Args:
-            number: index of the frame that gives the pose.
-            xy: new positions of its landmarks, in [-1, 1]; None leaves them where they are.
-            appearance: index of the frame that gives the appearance; None for the same frame.
-            layer: ``render``, one of ``self.layers``, or ``subject`` for foreground and mask.
-
-        Shapes: xy (K, 2) -> (C, S, S) in [0, 1]; with a ``working_size``, the size of
-            the part that the model sees of the frame that gives the appearance
-
-        Raises:
-            ValueError: ``xy`` has the wrong shape, or the model has no such layer.
-        """
-        appearance = number if appearance is None else appearance
-        outputs = self._render(number, xy, appearance, layer)
-        return select_layer(self._canvas(appearance).over_backdrop(outputs), layer)[0].clamp(0, 1)
-
     def draw(
         self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
     ) -> Image:
-        """Return :meth:`reconstruct` as an undistorted picture, (H, W, 3) uint8 RGB.
+        """Render a frame from its landmarks as an undistorted picture, (H, W, 3) uint8 RGB.
 
-        With a ``working_size``, it is the whole frame that gives the appearance. The layer
-        ``subject`` is RGBA. The layer ``all`` is a row with titles: the frame, the landmarks, each
-        layer and the render.
+        With a ``working_size``, it is the whole frame that gives the appearance.
+
+        Args:
+            number: index of the frame that gives the pose.
+            xy: (K, 2), new positions of its landmarks in [-1, 1]; None leaves them where they are.
+            appearance: index of the frame that gives the appearance; None for the same frame.
+            layer: ``render``, or one of ``self.layers``. ``subject`` is the foreground in RGBA.
+                ``all`` is a row with titles: the frame, the landmarks, each layer and the render.
+
+        Raises:
+            ValueError: ``xy`` has the wrong shape, or the model has no such layer.
 
         Source: factorized fig 6
         """
         appearance = number if appearance is None else appearance
-        canvas = self._canvas(appearance)
-        outputs = self._render(number, xy, appearance, "render" if layer == ALL_LAYERS else layer)
+        canvas, pose = self.canvas(appearance), self.pose(number, xy, appearance)
+        outputs = self._render(pose, appearance, "render" if layer == ALL_LAYERS else layer)
         if layer != ALL_LAYERS:
             return resize(canvas.compose(outputs, layer=layer), canvas.size)
-        pose = outputs.landmarks or self.landmarks(number)
+        pose = outputs.landmarks or pose
         points = np.where(self.find_shown(number)[:, None], pose.xy[0].float().cpu(), np.nan)
         return draw_factorization(
             canvas, outputs, points, self.model.keypoints["edges"], self.layers
@@ -207,53 +200,25 @@ class Editor:
 
     def original(self, number: int) -> Image:
         """Return a frame itself, at the size at which :meth:`draw` renders it."""
-        return resize(self._canvas(number).picture, self._canvas(number).size)
+        return resize(self.canvas(number).picture, self.canvas(number).size)
 
-    @torch.no_grad()
-    def _render(self, number: int, xy: Any, appearance: int, layer: str) -> Outputs:
-        pose = self.landmarks(number)
+    def pose(self, number: int, xy: Any = None, appearance: int | None = None) -> Landmarks:
+        """Return the pose that a renderer gets; the arguments are those of :meth:`draw`."""
+        pose = found = self.landmarks(number)
         if xy is not None:
             new_xy = torch.as_tensor(xy, dtype=pose.xy.dtype, device=pose.xy.device)[None]
             if new_xy.shape != pose.xy.shape or not new_xy.isfinite().all():
                 raise ValueError(f"a frame has {pose.xy.shape[1]} landmarks, each with x and y.")
             pose = replace(pose, xy=new_xy)
+        if self._finds_subject and appearance not in (None, number):
+            pose = self.model.retarget(pose, self.landmarks(appearance), found)
+        return pose
+
+    def _render(self, pose: Landmarks, appearance: int, layer: str) -> Outputs:
         check_layer(layer, self.layers)
-        if not self._finds_subject:  # its weights may have been changed since the last call
-            return self._make_renderer(appearance)(pose)
-        if number != appearance:
-            pose = self.model.retarget(pose, self.landmarks(appearance), self.landmarks(number))
-        return self._renderer(appearance)(pose)
-
-    def handle_request(self, path: str, body: Any) -> Any:
-        """Serve the page's ``/state``, ``/image/N``, ``/points/N``, ``/names/N`` and ``/redraw/N``.
-
-        See zoo/cli/web_server.py. The body of ``/redraw`` has ``points`` in [0, 1], ``appearance``
-        and ``layer``.
-        """
-        if path == "/state":
-            return {"frames": len(self.frames), "layers": self.layers}
-        match = re.fullmatch(r"/(image|points|names|redraw)/(\d+)", path)
-        if not match or int(match[2]) >= len(self.frames):
-            raise LookupError(path)
-        route, number = match[1], int(match[2])
-        if route == "names":  # None for one that is left out
-            with take_turns(self.model):
-                shown = self.find_shown(number)
-            return [
-                name if own else None for name, own in zip(self.model.keypoints["names"], shown)
-            ]
-        if route == "points":
-            with take_turns(self.model):  # each request has a thread of its own
-                return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
-        image, size = self._canvas(number).region, self._canvas(number).region_size
-        if route == "redraw":
-            xy = 2 * np.array(body["points"], np.float32) - 1
-            appearance, layer = int(body["appearance"]), str(body["layer"])
-            if not 0 <= appearance < len(self.frames):
-                raise ValueError(f"there is no frame {appearance}.")
-            with take_turns(self.model):
-                image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
-        return encode_png(resize(image, size), synthetic=route == "redraw")
+        # Only a model that finds its subject is slow to start; another may have new weights.
+        make_renderer = self._renderer if self._finds_subject else self.make_renderer
+        return make_renderer(appearance)(pose)
 
 
 def edit(
@@ -315,66 +280,3 @@ def write_edit(
         write_png(Path(out), drawn, synthetic=True)
     landmarks: list[list[float]] = pixels.tolist()
     return landmarks
-
-
-def swap(
-    ref: str | Path,
-    images: Sequence[str | Path],
-    out: str | Path,
-    *,
-    box: Sequence[int] | None = None,
-    crop: bool = False,
-    subject: str | None = None,
-) -> int:
-    """Write a PNG grid in which each image is rendered in the pose of every other.
-
-    The first row shows the poses, the first column the appearances. A rendering has the aspect
-    ratio of its appearance, and is centred on white if the images differ in shape. A model with a
-    ``working_size`` renders each image at its own size.
-
-    Args:
-        ref, images, box, crop, subject: see :class:`Editor`.
-        out: the file.
-
-    Returns:
-        The number of images.
-
-    Source: factorized fig 5; keypointgan fig 11
-    """
-    editor = Editor(ref, images, box, crop=crop, subject=subject)
-    indices, scale = range(len(editor.frames)), editor._canvas(0).magnification
-    pictures = [editor.original(i) for i in indices]
-    cell_height, cell_width = scale * np.max([picture.shape[:2] for picture in pictures], 0)
-    blank = np.full((cell_height, cell_width, 3), 255, np.uint8)
-
-    def make_cell(image: Image) -> Image:
-        image = image.repeat(scale, 0).repeat(scale, 1)
-        height, width = image.shape[:2]
-        top, left = (cell_height - height) // 2, (cell_width - width) // 2
-        cell: Image = blank.copy()
-        cell[top : top + height, left : left + width] = image
-        return cell
-
-    originals = [make_cell(picture) for picture in pictures]
-    rows = [np.hstack([blank, *originals])]
-    for appearance in indices:
-        cells = [make_cell(_draw_pair(editor, appearance, pose)) for pose in indices]
-        rows.append(np.hstack([originals[appearance], *cells]))
-    with claim_file(Path(out), inputs=images):
-        write_png(Path(out), np.vstack(rows), synthetic=True)
-    return len(indices)
-
-
-def _draw_pair(editor: Editor, appearance: int, pose: int) -> Image:
-    """Return one frame in the pose of another; the model's warnings name both inputs."""
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always", KeypointZooWarning)
-        image = editor.draw(pose, appearance=appearance)
-    pair = f"'{editor._origins[appearance][0]}' in the pose of '{editor._origins[pose][0]}'"
-    for each in caught:
-        if isinstance(each.message, KeypointZooWarning):
-            finding = with_origin(each.message.args[0], pair, "drawing")
-            warn(finding, stacklevel=3, category=each.category)
-        else:
-            warnings.warn_explicit(each.message, each.category, each.filename, each.lineno)
-    return image

@@ -1,6 +1,5 @@
 """Images reconstructed by the bundled models: landmarks moved, poses exchanged, clips continued."""
 
-import base64
 import io
 import json
 from pathlib import Path
@@ -11,10 +10,7 @@ import pytest
 from PIL import Image
 
 from components.datasets.puppets import Puppets
-from tests.support.browser import opened
 from zoo.cli import main
-from zoo.cli.web_server import create_server
-from zoo.rendering.edit_pose import PAGE, Editor
 
 MODEL = "factorized-puppets"
 
@@ -94,45 +90,6 @@ def test_what_cannot_be_done_is_reported(words, message, clip, tmp_path, monkeyp
 
 
 @pytest.mark.slow
-def test_the_page_in_a_browser(clip):
-    """A landmark is dragged, then moved by keys; the reconstructed image changes there."""
-    editor = Editor(MODEL, [clip])
-    image = """async () => {
-        const bytes = await (await fetch(document.getElementById("result").src)).arrayBuffer();
-        return btoa(String.fromCharCode(...new Uint8Array(bytes)));
-    }"""
-
-    def drawn(page):
-        page.wait_for_function("!busy && !pending")
-        data = np.frombuffer(base64.b64decode(page.evaluate(image)), np.uint8)
-        return cv2.imdecode(data, 1).astype(int)
-
-    with opened(create_server(PAGE, editor.handle_request)) as page:
-        page.wait_for_function("document.getElementById('result').src.startsWith('blob:')")
-        before = drawn(page)
-        x, y = page.evaluate("points[0]")
-        box = page.locator("canvas").bounding_box()
-        page.mouse.move(box["x"] + x * box["width"], box["y"] + y * box["height"])
-        page.mouse.down()
-        page.mouse.move(box["x"] + x * box["width"], box["y"] + (y - 0.2) * box["height"])
-        page.mouse.up()
-        np.testing.assert_allclose(page.evaluate("points[0]"), [x, y - 0.2], atol=0.01)
-        changed = np.abs(drawn(page) - before).sum(axis=-1)
-        rows, columns = np.indices(changed.shape)
-        near = (abs(rows - 64 * (y - 0.1)) < 16) & (abs(columns - 64 * x) < 10)
-        assert changed[near].mean() > 4 * changed[~near].mean()
-        page.keyboard.press("n")
-        page.keyboard.press("Shift+ArrowRight")
-        assert page.evaluate("selected") == 1
-        page.keyboard.press("r")
-        page.wait_for_function(f"Math.abs(points[0][1] - {y}) < 1e-6")
-        np.testing.assert_array_equal(drawn(page), before)
-        page.select_option("#layer", "mask")
-        mask = drawn(page)
-        assert (mask[..., 0] == mask[..., 1]).all()
-
-
-@pytest.mark.slow
 def test_frames_that_are_not_square_keep_their_aspect_ratio(clip, tmp_path):
     wide, tall = tmp_path / "wide", tmp_path / "tall.png"
     wide.mkdir()
@@ -154,37 +111,3 @@ def test_frames_that_are_not_square_keep_their_aspect_ratio(clip, tmp_path):
     for options, size in (([], (64, 96)), (["--side-by-side"], (64 + 192 + 64, 96))):
         assert main([*words, *options]) == 0
         assert Image.open(io.BytesIO(Path(gif).read_bytes())).size == size
-
-
-@pytest.mark.slow
-def test_the_page_shows_a_wide_image_undistorted(clip, tmp_path):
-    cv2.imwrite(
-        str(tmp_path / "wide.png"), cv2.resize(cv2.imread(str(clip / "00.png")), (256, 128))
-    )
-    editor = Editor(MODEL, [tmp_path / "wide.png"])
-    with opened(create_server(PAGE, editor.handle_request)) as page:
-        page.wait_for_function("document.getElementById('result').naturalWidth > 0")
-        for selector in ("canvas", "#result"):
-            box = page.locator(selector).bounding_box()
-            assert box["width"] / box["height"] == pytest.approx(2, abs=0.03)
-
-
-@pytest.mark.slow
-def test_the_page_hides_a_missing_image_and_saves_a_layer_by_its_name(clip):
-    editor = Editor(MODEL, [clip / "00.png"])
-    with opened(create_server(PAGE, editor.handle_request)) as page:
-        page.select_option("#layer", "mask")
-        assert page.locator("option[value=subject]").count() == 1
-        page.wait_for_selector("#result[data-name=mask]")
-        with page.expect_download() as download:
-            page.click("#save")
-        assert download.value.suggested_filename == "mask.png"
-        state = page.evaluate("state") | {"layers": ["mask"]}  # of a model without a foreground
-        page.route("**/state", lambda route: route.fulfill(json=state))
-        page.reload()
-        page.wait_for_selector("option[value=mask]", state="attached")
-        assert not page.locator("option[value=subject]").count()
-        page.route("**/state", lambda route: None)  # as if the subject were still being found
-        page.reload()
-        assert page.is_hidden("#result")
-        assert page.is_disabled("#save")

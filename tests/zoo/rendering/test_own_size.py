@@ -1,5 +1,6 @@
 """animate, swap, edit and forecast at the size of the picture, and with the video's timing."""
 
+from base64 import b64decode
 from pathlib import Path
 
 import cv2
@@ -20,6 +21,7 @@ from tests.support.tiny.drawing_plugin import Shift
 from tests.support.tiny.warping import make_rigid, rigid_run, warping_node, write_run
 from zoo.cli import main
 from zoo.rendering.canvas import Canvas
+from zoo.rendering.edit_page import EditPage
 from zoo.rendering.edit_pose import Editor
 
 
@@ -102,10 +104,10 @@ def test_a_swap_and_the_page_show_pictures_at_their_size():
     assert grid.shape == (3 * 96, 3 * 160, 3)
     assert corner(grid[96:192, 320:]) == (90, 50)
     assert corner(grid[192:, 160:320]) == (30, 20)
-    editor = Editor("run", ["two"])
-    body = dict(points=editor.handle_request("/points/1", None), appearance=0, layer="render")
-    for route in ("/image/1", "/redraw/1"):
-        png = np.frombuffer(editor.handle_request(route, body), np.uint8)
+    request = EditPage(Editor("run", ["two"])).handle_request
+    body = dict(points=request("/frame/1", None)["points"], appearance=0, layer="render")
+    for route in ("/frame/1", "/preview/1", "/full/1"):
+        png = np.frombuffer(b64decode(request(route, body)["image"].partition(",")[2]), np.uint8)
         assert corner(cv2.imdecode(png, cv2.IMREAD_COLOR)) == (90, 50)
 
 

@@ -16,7 +16,9 @@ from registry.findings import KeypointZooWarning
 from tests.support.paths import ROOT
 from zoo.cli import main
 from zoo.rendering.animate import animate
-from zoo.rendering.edit_pose import Editor, swap
+from zoo.rendering.edit_page import EditPage
+from zoo.rendering.edit_pose import Editor
+from zoo.rendering.swap import swap
 
 NAME, SIDE, MARGIN = "factorized-people", 160, 60
 WRIST = 11
@@ -112,7 +114,7 @@ def test_legs_beyond_the_picture_are_left_out_and_the_mask_is_written(photo, dra
     assert np.isfinite(tracks.xy[0, 0, 6:]).all()
     assert tracks.masks[0][0][is_shirt(image)].mean() > 0.95
     cv2.imwrite("upper.png", image[..., ::-1])
-    names = Editor(NAME, ["upper.png"]).handle_request("/names/0", None)
+    names = EditPage(Editor(NAME, ["upper.png"])).handle_request("/frame/0", None)["names"]
     assert (names[1], names[WRIST]) == (None, "left_wrist")
 
 

@@ -1,6 +1,7 @@
 """Whatever a model draws says so in its metadata, as other programs read them."""
 
 import io
+from base64 import b64decode
 from xml.etree import ElementTree
 
 import av
@@ -10,6 +11,7 @@ from PIL import Image
 
 from components.datasets.puppets import Puppets
 from zoo.cli import main
+from zoo.rendering.edit_page import EditPage
 from zoo.rendering.edit_pose import Editor
 
 MODEL = "factorized-puppets"
@@ -46,11 +48,16 @@ def test_the_result_of_a_command_says_that_it_is_synthetic(out, words, clip):
     assert read_comment(out).startswith("Synthetic")
 
 
-def test_the_editor_marks_its_renders_with_iptcs_term_but_not_the_original(clip):
-    editor = Editor(MODEL, ["clip/00.png"])
-    assert not read_comment(io.BytesIO(editor.handle_request("/image/0", None)))
-    body = {"points": editor.handle_request("/points/0", None), "appearance": 0, "layer": "render"}
-    with Image.open(io.BytesIO(editor.handle_request("/redraw/0", body))) as image:
+@pytest.mark.parametrize("route", ["/preview/0", "/full/0"])
+def test_the_editor_marks_its_renders_with_iptcs_term_but_not_the_original(clip, route):
+    def to_file(answer):
+        return io.BytesIO(b64decode(answer["image"].partition(",")[2]))
+
+    request = EditPage(Editor(MODEL, ["clip/00.png"])).handle_request
+    frame = request("/frame/0", None)
+    assert not read_comment(to_file(frame))
+    body = {"points": frame["points"], "appearance": 0, "layer": "render"}
+    with Image.open(to_file(request(route, body))) as image:
         [[description]] = ElementTree.fromstring(image.info["XML:com.adobe.xmp"])
     term = description.get("{http://iptc.org/std/Iptc4xmpExt/2008-02-29/}DigitalSourceType")
     assert term.endswith("/compositeWithTrainedAlgorithmicMedia")
