@@ -12,7 +12,8 @@ from registry.io.atomic import atomic_write
 
 Table = list[list[str]]  # the first row is the header
 STYLE = """body{font:16px/1.45 system-ui;margin:1.5em auto;max-width:70em;padding:0 1em;color:#222}
-div,pre{overflow-x:auto}table{border-collapse:collapse;margin:1em 0}img{max-width:100%}
+div{overflow-x:auto}pre{white-space:pre-wrap}h1,p,li,pre{overflow-wrap:anywhere}
+table{border-collapse:collapse;margin:1em 0}img{max-width:100%}
 td,th{padding:.25em .7em;border-bottom:1px solid #ddd;text-align:left}"""
 
 

@@ -19,7 +19,8 @@ from zoo.evaluation.evaluate import score
 from zoo.formatting import format_number
 from zoo.models import locate as locate_module
 from zoo.models.runs import open_run
-from zoo.reports.html_pages import Table, html_image, html_page, html_table, write_text
+from zoo.reports.html_pages import html_image, html_page, write_text
+from zoo.reports.score_sections import describe_score
 
 Row = Mapping[str, Any]
 
@@ -32,13 +33,26 @@ HEALTH_ADVICE = {
 }
 MAX_RELATIVE_JITTER = 1.0  # jitter per movement; landmarks that jump at random have 1.7
 MAX_EQUIVARIANCE_ERROR = 20.0  # of metrics/equivariance, in % of the chance level
-IMAGE_CAPTIONS = {
-    "held_out.gif": "Landmarks on held-out frames",
-    "training_frames.gif": "Landmarks on training frames",
-    "keypoints.png": "Annotated keypoints (rings) and predictions, in the best, middle and worst "
-    "test frames",
-    "curve.png": "Errors and losses over the iterations",
+POSES = (
+    "The dots are the landmarks. Where three pictures stand side by side, the model has redrawn "
+    "the left one in the pose of the middle one, which gives the right one. A forecast has a red "
+    "border, and stands to the right of the true frame."
+)
+PICTURES = {  # file of a run -> heading, explanation
+    "held_out.gif": ("Frames that the training has not seen", POSES),
+    "training_frames.gif": ("Training frames", POSES),
+    "keypoints.png": (
+        "Errors in the test frames",
+        "Each labelled keypoint is a ring, joined to its prediction. From the top, the rows show "
+        "the best, the middle and the worst frames.",
+    ),
+    "curve.png": ("The course of the training", "The errors and losses over the iterations."),
 }
+PANEL = (
+    "Inside the model",
+    "Each row is one example of the last checked iteration, and each column an input or an "
+    "intermediate output, as its title says.",
+)
 
 
 def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[str]]:
@@ -69,9 +83,9 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         scores = (
             json.loads(metrics_file.read_text(encoding="utf-8")) if metrics_file.is_file() else []
         )
-        images = {folder / name: caption for name, caption in IMAGE_CAPTIONS.items()}
+        images = {folder / name: texts for name, texts in PICTURES.items()}
         for panel in sorted((folder / "panels").glob("*.png"))[-1:]:
-            images[panel] = "Intermediate outputs of the model"
+            images[panel] = PANEL
     else:
         package = locate_module.locate(ref).package
         folder = Path()
@@ -81,20 +95,22 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         is_named = package.config["keypoints"]["semantics"] == "annotated"
         command = predict_command(ref, package.config.get("usual"), crops_by_itself=crops)
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
-        images = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
+        images = {}  # a package does not record what the pictures of its card show
     try:
         label_free = score(ref, without_labels=True)
     except ConfigError:  # its dataset is not on this machine
         label_free = []
     findings = [*diagnose(scores, label_free, is_named)]
-    page = [f"<p>{html.escape(summary)}</p>", "<h2>Findings</h2>"]
-    page += [f"<ul>{''.join(f'<li>{html.escape(line)}</li>' for line in findings)}</ul>"]
+    page = [f"<p>{html.escape(summary)}</p>"]
+    if findings:
+        items = "".join(f"<li>{html.escape(line)}</li>" for line in findings)
+        page.append(f"<h2>Findings</h2><ul>{items}</ul>")
     for name, rows in {"Scores": scores, "Label-free scores": label_free}.items():
         if rows:
-            page += [f"<h2>{name}</h2>", html_table(_score_table(rows))]
-    for image, caption in images.items():
+            page += [f"<h2>{name}</h2>", *map(describe_score, rows)]
+    for image, (heading, explanation) in images.items():
         if image.is_file():
-            page += [f"<h2>{caption}</h2>", html_image(image, caption)]
+            page += [f"<h2>{heading}</h2><p>{explanation}</p>", html_image(image, heading)]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
     path = Path(out) if out is not None else folder / "report.html"
     with claim_file(path, inputs=[ref, *images]):
@@ -168,14 +184,3 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
         f"{cfg['model']['type']}, trained on {data['type']}{root} for {train['iterations']} "
         f"iterations of {train['batch_size']} items{init}."
     )
-
-
-def _score_table(rows: Sequence[Row]) -> Table:
-    """Return scores, each beside its baselines."""
-    names = list(dict.fromkeys(name for row in rows for name in row["baselines"]))
-    table = [["score", "unit", "value", "95 % interval", *(n.replace("_", " ") for n in names)]]
-    for row in rows:
-        interval = " to ".join(map(format_number, row["interval"] or ()))
-        values = [format_number(row["baselines"].get(name)) for name in names]
-        table.append([row["protocol"], row["unit"], format_number(row["value"]), interval, *values])
-    return table

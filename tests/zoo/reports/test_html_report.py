@@ -10,8 +10,10 @@ import pytest
 from PIL import Image
 
 from components.data.media.images import image_size
+from tests.support.browser import PHONE, opened
 from tests.support.runs import THREE_POINTS, write_config
 from zoo.cli import main
+from zoo.cli.web_server import create_server
 from zoo.reports.html_pages import write_tables
 from zoo.reports.html_report import diagnose, report
 
@@ -63,14 +65,34 @@ def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
     assert main(["report", "keypointgan-puppets", "--out", "entry.html"]) == 0
     for file, title, num_images in (
         (tmp_path / "run<1>" / "report.html", "run&lt;1&gt;", 4),
-        (tmp_path / "entry.html", "keypointgan-puppets", 1),
+        (tmp_path / "entry.html", "keypointgan-puppets", 0),
     ):
         text = file.read_text()
         assert f"<h1>{title}</h1>" in text
         assert text.count('src="data:image/') == text.count("src=") == num_images
+        assert text.count("</p>\n<img") == num_images  # each follows its explanation
         assert not re.search(r"https?://|href=", text)  # nothing is fetched
         assert "mean pose" in text or "predict mean" in text
     assert "Do not rely on it." in capsys.readouterr().out  # after two iterations
+
+
+@pytest.mark.slow
+def test_a_phone_shows_each_score_with_its_meaning_and_its_baselines(tmp_path, monkeypatch):
+    monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
+    file, _ = report("keypointgan-puppets", tmp_path / "report.html")
+    with opened(create_server(file, lambda *_: None)) as page:
+        page.set_viewport_size({"width": PHONE, "height": 700})
+        for name, meaning in {"direct": "labelled keypoints", "health": "useless"}.items():
+            text = page.inner_text(f"h3:text-is('{name}') + p")
+            assert meaning in text
+            assert "Lower is better." in text
+        cells = page.eval_on_selector_all(
+            "td, th", "all => all.map(cell => [cell.innerText, cell.getBoundingClientRect().right])"
+        )
+    texts, right_edges = zip(*cells)
+    assert all(texts)
+    assert max(right_edges) <= PHONE
+    assert texts[texts.index("predict mean: always the mean pose") + 1] == "10.1"
 
 
 @pytest.mark.slow
