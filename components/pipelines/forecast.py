@@ -24,6 +24,7 @@ from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
 from registry.errors import ConfigError
+from registry.limits import check_forecast_length
 from registry.protocols import Pipeline, Predictor, Renders
 from registry.roles import PIPELINES
 
@@ -186,6 +187,7 @@ class Forecast(RenderingMixin, BasePipeline):
         Shapes:
             (B, T, 3, S, S), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
         """
+        check_forecast_length(steps)
         predictor = conditioned(self.predictor, condition, len(frames))
         states = predictor(self.read(frames), steps)[:, -steps:]
         earlier = frames[:, :-1] if self.context_background else frames[:, :0]

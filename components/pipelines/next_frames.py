@@ -12,6 +12,7 @@ from components.layers.condition import Choice, conditioned, find_condition
 from components.ops.latent_noise import fixed_noise
 from components.training.gan_single_backward import critic_scores
 from registry.contract import Batch, Outputs, need
+from registry.limits import check_forecast_length
 from registry.protocols import Critic, FramePredictor
 from registry.roles import PIPELINES
 
@@ -76,6 +77,7 @@ class NextFrames(BasePipeline):
         Shapes:
             (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
         """
+        check_forecast_length(steps)
         predictor = conditioned(self.predictor, condition, len(frames))
         return predictor(frames, steps)[:, -steps:].clamp(0, 1)
 

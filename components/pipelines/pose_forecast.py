@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+import numpy as np
 import torch
 from torch import Tensor, nn
 
@@ -33,6 +34,7 @@ from components.rendering.bodies.limits import measure_stray_legs
 from components.rendering.context_background import context_background, measure_zoom
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.findings import Finding, warn
+from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
 from registry.protocols import (
     AppearanceEncoder,
     Bottleneck,
@@ -44,6 +46,7 @@ from registry.protocols import (
     Predictor,
 )
 from registry.roles import PIPELINES
+from registry.type_aliases import Array
 
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor
@@ -195,29 +198,41 @@ class PoseForecast(Articulated):
             (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
 
         Raises:
-            ValueError: the frames have another shape or type, or span less than 1 / frame_rate.
+            ValueError: the frames have another shape or type, or span less than 1 / frame_rate, or
+                the forecast would be too long.
         """
         if frames.ndim != 5 or frames.shape[2] != 3 or not frames.is_floating_point():
             raise ValueError(
                 f"frames of the shape {tuple(frames.shape)} and the type {frames.dtype} cannot be "
                 "forecast. Give floats in [0, 1] of the shape (clips, frames, 3, height, width)."
             )
-        if steps < 1:
-            raise ValueError(f"steps={steps} must be at least 1.")
         return torch.stack(list(self.iter_forecast(frames, steps, frames[:, -1], fps=fps)), dim=1)
 
     @torch.no_grad()
     def iter_forecast(
-        self, frames: Tensor, steps: int, last: Tensor, *, fps: float | None = None, stride: int = 1
+        self,
+        frames: Tensor,
+        steps: int,
+        last: Tensor,
+        *,
+        fps: float | None = None,
+        stride: int = 1,
+        times: Array | None = None,
     ) -> Iterator[Tensor]:
         """Yield the frames of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
+
+        If they are unevenly spaced, ``times`` (T,) has the second at which each was taken.
 
         Shapes:
             (B, T, 3, H, W), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
         """
-        if fps is not None and not fps > 0:
+        check_forecast_length(steps)
+        fps = self.frame_rate if fps is None else fps
+        if not fps > 0:
             raise ValueError(f"fps={fps} must be above 0.")
-        interval = self.frame_rate / (fps or self.frame_rate)  # of frames, in states
+        name = f"{steps:,} frames at {fps:g} per second"
+        refuse_above(MAX_FORECAST_SECONDS, round(steps / fps, 1), name, "seconds of a forecast")
+        interval = self.frame_rate / fps  # of frames, in states
         if frames.shape[1] < (least := _count_frames(MIN_STATES, interval * stride)):
             raise ValueError(
                 f"the clip is too short to show a motion. Give at least {least} frames, not "
@@ -225,12 +240,15 @@ class PoseForecast(Articulated):
             )
         count = _count_frames(self.context, interval * stride)
         clips = torch.cat((frames[:, -count:-1], last[:, None]), dim=1)
-        each = [self._iter_frames(clip, steps, interval, stride) for clip in clips]
+        moments = np.arange(count) * interval * stride if times is None else times * self.frame_rate
+        moments = moments[-clips.shape[1] :] - moments[-1]
+        each = [self._iter_frames(clip, moments, steps, interval, stride) for clip in clips]
         yield from map(torch.cat, zip(*each))
 
     def _iter_frames(
-        self, clip: Tensor, steps: int, interval: float, stride: int
+        self, clip: Tensor, moments: Array, steps: int, interval: float, stride: int
     ) -> Iterator[Tensor]:
+        """Yield the forecast of frames that were taken at moments (T,), in states up to 0."""
         if poses := self._follow(clip):
             earlier = clip[: len(clip) - len(poses) + 1]
             poses = [*trace_entrance(earlier, poses[0], _draw_mask(poses[0], clip)), *poses]
@@ -239,15 +257,17 @@ class PoseForecast(Articulated):
             yield from [clip[-1:]] * steps
             return
         span = math.ceil(ZOOM_SPAN / (interval * stride))
-        zoom = measure_zoom(clip[-1 - span :]) / (interval * stride)
+        spacing = float(np.diff(moments[-1 - span :]).mean())
+        zoom = measure_zoom(clip[-1 - span :]) / spacing if spacing else 0.0
         skipped = _count_misread(poses[_count_frames(MIN_STATES, interval * stride) - 1 :])
         clip = clip[-len(poses) :][: len(poses) - skipped]
-        poses = poses[: len(clip)]
-        pose, times = poses[-1], interval * (skipped * stride + torch.arange(1, steps + 1))
+        poses, moments = poses[: len(clip)], moments[-len(poses) :][: len(clip)]
+        pose, times = poses[-1], interval * torch.arange(1, steps + 1) - float(moments[-1])
         seen = _to_states(poses, clip)
-        ages = torch.arange(int((len(seen) - 1) * interval * stride) + 1).flip(0)
-        context = _interpolate(seen, len(seen) - 1 - ages / (interval * stride))
-        ahead = math.ceil((skipped * stride + steps) * interval)
+        count = max(int(round(np.ptp(moments), 6)) + 1, MIN_STATES)
+        wanted = moments[-1] - np.arange(count)[::-1]
+        context = _interpolate(seen, torch.tensor(np.interp(wanted, moments, range(len(seen)))))
+        ahead = math.ceil(steps * interval - moments[-1])
         predicted = self._predict_both_ways(context, ahead)
         future = torch.cat((seen[-1:], keep_grounded(context, predicted, ANKLES, MAX_RISE)))
         path = _interpolate(future, times)

@@ -21,6 +21,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
     parser.add_argument(
+        "--fps", type=float, help="frames per second of the clip; default: by its timestamps, or 25"
+    )
+    parser.add_argument(
         "--condition",
         metavar="VALUE",
         help="a class such as an action, or numbers, if the model takes one",

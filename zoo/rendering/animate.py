@@ -26,6 +26,7 @@ from registry.contract import Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.io.folders import check_not_input
+from registry.limits import MAX_BATCH_SIZE, refuse_above
 from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
@@ -136,6 +137,7 @@ def animate(
         )
     if batch_size < 1:
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
+    refuse_above(MAX_BATCH_SIZE, batch_size, "--batch-size", "frames in a batch")
     if reference_frame is not None and (absolute or best_frame):
         raise ValueError("--reference-frame excludes --absolute and --best-frame. Give only one.")
     model, precision = _load_fast(ref)
@@ -223,7 +225,8 @@ def animate(
 
     pairs = inputs.iter_pairs()
     outputs = iter_outputs(renders, drawing, inputs.canvas, pairs, initial, batch_size, adapt_scale)
-    count = _write(out, video, inputs, outputs, layer, start, whole if side_by_side else None)
+    beside = whole if side_by_side else None
+    count = _write(out, source, video, inputs, outputs, layer, start, beside)
     return AnimationResult(
         out,
         frames=count,
@@ -277,6 +280,7 @@ def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) 
 
 def _write(
     out: Path,
+    source: Path,
     video: DrivingVideo,
     inputs: _Inputs,
     outputs: Iterable[tuple[Image, Outputs, int]],
@@ -303,7 +307,7 @@ def _write(
                 yield _side_by_side(canvas, first, shown.picture, render)
             count += 1
 
-    video.write_alike(out, iter_frames())
+    video.write_alike(out, iter_frames(), source)
     for error in sorted(video.errors):
         write_line(f"left out: {error}")
     return count

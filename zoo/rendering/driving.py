@@ -63,12 +63,18 @@ class DrivingVideo:
         """The number of frames that were left out, once all have been read."""
         return len(self.errors) if self._reader is None else self._reader.missing
 
-    def write_alike(self, out: Path, frames: Iterable[Image]) -> None:
+    @property
+    def has_times(self) -> bool:
+        """Whether it states when its frames were taken, unlike a folder or a raw stream."""
+        return self._reader is not None and self._reader.native_fps is not None
+
+    def write_alike(self, out: Path, frames: Iterable[Image], source: Path) -> None:
         """Write a frame for each of its own, with its timing and, in an .mp4, its sound."""
         has_sound = self._reader is not None and self.path.suffix.lower() not in SILENT_SUFFIXES
-        write_clip(out, frames, self.fps, self.path if has_sound else None, self._uneven_times())
+        sound, inputs = self.path if has_sound else None, [source, self.path]
+        write_clip(out, frames, self.fps, sound, self.uneven_times(), inputs=inputs)
 
-    def _uneven_times(self) -> NDArray[np.float64] | None:
+    def uneven_times(self) -> NDArray[np.float64] | None:
         """Return the seconds at which it shows its frames; None if they follow its frame rate."""
         times = None if self._reader is None else self._reader.timestamps()
         if times is None or np.abs(times * self.fps - np.arange(len(times))).max() < 0.5:
@@ -82,9 +88,11 @@ def write_clip(
     fps: float,
     sound: Path | None = None,
     times: NDArray[np.float64] | None = None,
+    *,
+    inputs: Iterable[Path],
 ) -> None:
     """Write a model's frames as a GIF, which has no sound, or as a video; see ``write_video``."""
-    with claim_file(out):
+    with claim_file(out, inputs=inputs):
         if out.suffix.lower() == ".gif":
             write_gif(out, frames, fps, times=times, synthetic=True)
         else:

@@ -53,6 +53,28 @@ def test_a_walker_goes_on_at_the_pace_of_any_frame_rate(clips, fps, tmp_path):
     assert np.ptp(strides[0]) > 0.4 * np.ptp(strides[1])
 
 
+@pytest.mark.parametrize("source", sweep(["clip.mp4", "frames"], slow=["clip.mp4"]))
+def test_a_walker_keeps_the_pace_of_the_last_frames(clips, source, tmp_path, monkeypatch):
+    """A camera halves its rate twice, or a folder has the rate that the user gives."""
+    monkeypatch.chdir(tmp_path)
+    walk = clips["draw_walker"](0, SIZE, 33, 32)
+    if source == "frames":
+        options, rate = ["--fps", "8"], 8
+        (tmp_path / source).mkdir()
+        for t in range(0, 17, 4):
+            cv2.imwrite(f"frames/{t}.png", walk[t][..., ::-1])
+    else:
+        taken = np.array([0, 1, 2, 4, 8, 12, 16])
+        options, rate = [], 12
+        write_video(source, walk[taken], 32, times=taken / 32)
+    words = ["forecast", "forecast-people", source, "--frames", str(rate // 2), "--no-border"]
+    assert main([*words, *options, "--out", "next.mp4"]) == 0
+    reader = VideoReader("next.mp4")
+    start, true, found = map(locate_shirt, (walk[16], walk[32], list(reader)[-1]))
+    assert found - start == pytest.approx(true - start, rel=0.25)
+    assert reader.timestamps()[-1] == pytest.approx(1, abs=0.01)
+
+
 def test_a_zoom_goes_on_and_a_person_who_enters_walks_in(clips):
     model, texture = zoo.load("forecast-people"), np.random.default_rng(0).normal(0, 40, (48, 48))
     picture = clips["draw_person"](0, 192, 1)[0] + cv2.resize(texture, (192, 192))[..., None]
