@@ -89,6 +89,7 @@ nav:
       - Config options: reference/config-options.md
       - Recordings and label files: reference/inputs.md
       - File formats: reference/file-formats.md
+      - Limits: reference/limits.md
       - Papers: reference/papers.md
       - Configs, tables and equations: reference/paper-index.md
       - Glossary: reference/glossary.md

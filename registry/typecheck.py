@@ -18,29 +18,53 @@ import numpy as np
 
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import RESIZE_ARGUMENTS, SIZE_ARGUMENTS, as_size, is_pair, require_square
+from registry.limits import (
+    MAX_COUNT,
+    MAX_IMAGE_SIDE,
+    MAX_ITEMS,
+    MAX_LANDMARKS,
+    MAX_LAYERS,
+    MAX_WORKERS,
+)
 
 Part: TypeAlias = Annotated[Mapping[str, Any], "component"]  # in a config: a dict with a type
 
 MAX_NUMBER = 2**62  # of any number in a config: beyond it, seeds and indices overflow
 MAX_NESTING = 50  # depth of nested dicts and lists
-MAX_COUNT = 2**16
 # Argument name -> (minimum, maximum). A component's count may also be 0 if that is its default.
-# The maxima exceed what fits into memory; they turn a typo into an error instead of a hang.
 LIMITS: dict[str, tuple[float, float]] = {
-    **dict.fromkeys(("num_landmarks", "width", "max_width", "in_channels"), (1, MAX_COUNT)),
+    "num_landmarks": (1, MAX_LANDMARKS),
+    **dict.fromkeys(("width", "max_width", "in_channels"), (1, MAX_COUNT)),
     **dict.fromkeys(("out_channels", "hidden", "stem_width", "stride"), (1, MAX_COUNT)),
     **dict.fromkeys(("train_context", "length"), (1, MAX_COUNT)),
-    **dict.fromkeys(("frames_per_clip", "batch_size", "micro_batches"), (1, MAX_COUNT)),
-    **dict.fromkeys(("depth", "blocks"), (1, 99)),
+    **dict.fromkeys(("frames_per_clip", "micro_batches"), (1, MAX_COUNT)),
+    **dict.fromkeys(("depth", "blocks"), (1, MAX_LAYERS)),
     **dict.fromkeys(("num_down_blocks", "down_widths", "scales", "group_blocks"), (0, 999)),
-    "workers": (0, 999),
-    **dict.fromkeys(("iterations", "clips", "prior_size", "max_items", "fit_items"), (1, 10**9)),
-    **dict.fromkeys(("train_size", "views"), (1, 10**9)),
+    "workers": (0, MAX_WORKERS),
+    **dict.fromkeys(("iterations", "batch_size"), (1, MAX_NUMBER)),  # see sections.check_effort
+    **dict.fromkeys(("clips", "prior_size", "max_items", "fit_items"), (1, MAX_ITEMS)),
+    **dict.fromkeys(("train_size", "views"), (1, MAX_ITEMS)),
     "betas": (0, 0.999999),
     **dict.fromkeys(("temperature", "variance"), (1e-6, MAX_NUMBER)),
     "ema": (0, 1),
-    **dict.fromkeys(("map_size", "input_size"), (1, 8192)),
-    "image_size": (1, 8192),  # larger images fail in OpenCV or run out of memory
+    **dict.fromkeys(("image_size", "map_size", "input_size"), (1, MAX_IMAGE_SIDE)),
+}
+# Further maxima of the shipped components; in a user's class, these names may mean anything.
+SHIPPED_MAXIMA = {
+    **dict.fromkeys(("num_keypoints", "num_parts", "num_heatmaps", "num_maps"), MAX_LANDMARKS),
+    **dict.fromkeys(("per_set", "masks", "core_maps"), MAX_LANDMARKS),
+    **dict.fromkeys(("working_size", "prior_image_size", "margin"), MAX_IMAGE_SIDE),
+    **dict.fromkeys(("padding", "patch", "patch_size", "cells"), MAX_IMAGE_SIDE),
+    **dict.fromkeys(("layers", "levels", "stacks", "upsamplings", "attention_layers"), MAX_LAYERS),
+    **dict.fromkeys(("widths", "background_widths", "background_down_widths"), MAX_COUNT),
+    **dict.fromkeys(("mask_widths", "mask_down_widths", "posterior_width", "latent"), MAX_COUNT),
+    **dict.fromkeys(("features", "feature_channels", "appearance_channels"), MAX_COUNT),
+    **dict.fromkeys(("map_channels", "pose_channels", "condition_values", "num_heads"), MAX_COUNT),
+    **dict.fromkeys(("context", "horizon", "steps", "delay", "updates"), MAX_COUNT),
+    **dict.fromkeys(("samples", "history", "prior_image_history", "num_exemplars"), MAX_COUNT),
+    **dict.fromkeys(("num_rotations", "tta_rotations", "rows", "columns"), MAX_COUNT),
+    **dict.fromkeys(("iterations", "max_rounds"), MAX_COUNT),
+    "windows": MAX_ITEMS,
 }
 
 
@@ -114,6 +138,8 @@ def check_values(cls: Any, arguments: Mapping[str, Any], path: str, name: str = 
         low, high = LIMITS.get(key, (-MAX_NUMBER if name else 0, MAX_NUMBER))
         if not is_shipped(cls):  # its depth may be that of a ResNet-101
             high = max(high, MAX_COUNT)
+        elif name:
+            high = SHIPPED_MAXIMA.get(key, high)
         if name and low == 1 and inspect.signature(cls).parameters[key].default == 0:
             low = 0
         argument_path = f"{path}.{key}" if path else key

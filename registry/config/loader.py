@@ -59,7 +59,7 @@ from registry.config.runner_keys import (
     keep_later_settings,
     runner_settings,
 )
-from registry.config.sections import is_recipe, validate, warn_of_ignored_keys
+from registry.config.sections import check_effort, is_recipe, validate, warn_of_ignored_keys
 from registry.errors import ConfigError
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
@@ -226,6 +226,7 @@ def _check(
     if files or is_named:  # a saved run opens whatever these keys hold; training checks them
         check_runner_keys(cfg)
     validate(cfg, describe_source(source), allow_notes=not files)
+    check_effort(cfg, None if files else options)
     if files and files[0].parent != SHIPPED_CONFIG_DIR:
         warn_of_ignored_keys(cfg, used_variables(files[0]))
 

@@ -15,6 +15,7 @@ from registry.config.runner_keys import (
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
+from registry.limits import MAX_BATCH_SIZE, MAX_ITERATIONS, refuse_above
 from registry.typecheck import Part, check_arguments
 
 
@@ -225,6 +226,22 @@ def validate(cfg: Mapping[str, Any], path: str, *, allow_notes: bool = False) ->
     else:
         sections["train"] = effective_train_section(cfg)
     check_arguments(Sections, sections, "")
+
+
+def check_effort(cfg: Mapping[str, Any], keys: Collection[str] | None = None) -> None:
+    """Refuse too many iterations, or too large a batch; if there are ``keys``, only among these.
+
+    It is no part of :func:`validate`, since a saved run opens however it was trained.
+    """
+    train = {} if is_recipe(cfg) else effective_train_section(cfg)
+    sections = {"train": train, "evaluate": cfg.get("evaluate") or {}}
+    for section, name, limit, unit in (
+        ("train", "iterations", MAX_ITERATIONS, "iterations"),
+        ("train", "batch_size", MAX_BATCH_SIZE, "items in a batch"),
+        ("evaluate", "batch_size", MAX_BATCH_SIZE, "items in a batch"),
+    ):
+        if keys is None or f"{section}.{name}" in keys:
+            refuse_above(limit, sections[section].get(name), f"{section}.{name}", unit)
 
 
 def warn_of_ignored_keys(cfg: Mapping[str, Any], used: Collection[str] = ()) -> None:

@@ -16,6 +16,7 @@ from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.errors import ConfigError
 from registry.io.folders import claim_folder
+from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.distributed import init_independent_ranks
 from registry.type_aliases import PathLike
 from zoo.reports.result_tables import summarize_comparison, write_comparison
@@ -117,6 +118,7 @@ def compare(
         )
     if not minutes > 0 or seeds < 1:
         raise ConfigError("a comparison needs --minutes above 0 and --seeds of at least 1.")
+    refuse_above(MAX_MINUTES, minutes, "--minutes", "minutes")
     if isinstance(configs, str) or not isinstance(configs, Sequence):
         configs = [configs]
     with experiment_context(device, precision, "Stopped. The same call continues."):

@@ -24,6 +24,7 @@ from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, show
 from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
+from registry.limits import MAX_IMAGE_SIDE, MAX_WORKERS, refuse_above
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import write_line
 from registry.subjects import describe_supervision
@@ -161,6 +162,8 @@ def prepare(
         >>> data = zoo.prepare("clip.mp4")  # doctest: +SKIP
         >>> run = zoo.train("discovery_student", data)  # doctest: +SKIP
     """
+    refuse_above(MAX_IMAGE_SIDE, size, "--size", "pixels along a side")
+    refuse_above(MAX_WORKERS, workers, "--workers", "processes")
     inputs = _list_inputs(source, reader)
     folder = Path(out or f"data/{reader}")
     search = {"subject": subject, "finder": finder, "masks": masks, "regions": regions}

@@ -6,6 +6,7 @@ import contextlib
 import io
 import itertools
 import json
+import math
 import re
 import shutil
 from collections import Counter
@@ -28,6 +29,7 @@ from registry.errors import ConfigError, RunError
 from registry.io import provenance
 from registry.io.folders import lock_file_of
 from registry.io.locks import exclusive_lock
+from registry.limits import MAX_ITERATIONS, MAX_RUNS, refuse_above
 from registry.migrations.folders import migrate_sweep_plan
 from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
@@ -129,6 +131,8 @@ def plan_runs(
     shared = plain_options(options)
     if repeated := sorted(values.keys() & shared):
         raise ConfigError(f"--grid and --cfg-options both set {repeated[0]}. Leave one out.")
+    count = seeds * len(configs) * math.prod(map(len, values.values()))
+    refuse_above(MAX_RUNS, count, "configs x --grid x --seeds", "runs")
     runs = []
     # seeds come last, so that every group has a run early
     for offset, (title, config), combination in itertools.product(
@@ -339,7 +343,7 @@ def _apply_plan(
     """Return a config and its init configs with the schedule of a comparison."""
     iterations = cfg["train"]["iterations"]
     if not _is_given(plan, name, STEPS_KEY):
-        iterations = max(round(iterations * scale), 1)
+        iterations = min(max(round(iterations * scale), 1), MAX_ITERATIONS)
     schedule = {
         STEPS_KEY: iterations,
         "train.log_every": max(iterations // RECORDS_PER_RUN, 1),

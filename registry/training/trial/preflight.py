@@ -13,7 +13,7 @@ from registry.build import build, build_model, is_component, resolve
 from registry.composition.inferences import get_notes
 from registry.config.edits import walk
 from registry.config.runner_keys import runner_settings
-from registry.config.sections import is_recipe, parse_section
+from registry.config.sections import check_effort, is_recipe, parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
@@ -56,6 +56,8 @@ def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None)
             the data of a trained init config have changed.
     """
     first, *waiting = stages
+    for stage in stages:  # a program may have changed its config since that was loaded
+        check_effort(stage.cfg)
     for stage in filter(lambda each: each.is_new, stages):
         planned = {each.work_dir: each.cfg for each in stages}
         pending = {name: planned[folder] for name, folder in stage.pending.items()}

@@ -55,7 +55,7 @@ def test_a_width_of_nothing(name):
 @for_each("name", FAMILIES)
 @for_each("size", [0, 2**20])
 def test_a_size_that_no_image_has(name, size, tmp_path):
-    limit = "at most 8192" if size else "at least 1"
+    limit = "at most 4096" if size else "at least 1"
     with pytest.raises(
         ConfigError, match=rf"image_size of .* must be .* of {limit}, not {size}\.$"
     ):
