@@ -15,7 +15,14 @@ from registry.config.runner_keys import (
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
-from registry.limits import MAX_BATCH_SIZE, MAX_ITERATIONS, refuse_above
+from registry.image_size import is_pair
+from registry.limits import (
+    MAX_BATCH_SIZE,
+    MAX_IMAGE_SIDE,
+    MAX_ITERATIONS,
+    MAX_LANDMARKS,
+    refuse_above,
+)
 from registry.typecheck import Part, check_arguments
 
 
@@ -229,19 +236,23 @@ def validate(cfg: Mapping[str, Any], path: str, *, allow_notes: bool = False) ->
 
 
 def check_effort(cfg: Mapping[str, Any], keys: Collection[str] | None = None) -> None:
-    """Refuse too many iterations, or too large a batch; if there are ``keys``, only among these.
+    """Refuse the usual settings that exceed their limits; with ``keys``, only those among these.
 
-    It is no part of :func:`validate`, since a saved run opens however it was trained.
+    It is no part of :func:`validate`, since a saved run opens however it was trained. The
+    components check their own sizes too, but only once the data have been read.
     """
     train = {} if is_recipe(cfg) else effective_train_section(cfg)
-    sections = {"train": train, "evaluate": cfg.get("evaluate") or {}}
-    for section, name, limit, unit in (
-        ("train", "iterations", MAX_ITERATIONS, "iterations"),
-        ("train", "batch_size", MAX_BATCH_SIZE, "items in a batch"),
-        ("evaluate", "batch_size", MAX_BATCH_SIZE, "items in a batch"),
+    evaluate = cfg.get("evaluate") or {}
+    for key, value, limit, unit in (
+        ("image_size", cfg.get("image_size"), MAX_IMAGE_SIDE, "pixels along a side"),
+        ("num_landmarks", cfg.get("num_landmarks"), MAX_LANDMARKS, "landmarks"),
+        ("train.iterations", train.get("iterations"), MAX_ITERATIONS, "iterations"),
+        ("train.batch_size", train.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
+        ("evaluate.batch_size", evaluate.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
     ):
-        if keys is None or f"{section}.{name}" in keys:
-            refuse_above(limit, sections[section].get(name), f"{section}.{name}", unit)
+        number = max(value) if is_pair(value) else value
+        if isinstance(number, int) and (keys is None or key in keys):
+            refuse_above(limit, number, key, unit)
 
 
 def warn_of_ignored_keys(cfg: Mapping[str, Any], used: Collection[str] = ()) -> None:

@@ -55,10 +55,8 @@ def test_a_width_of_nothing(name):
 @for_each("name", FAMILIES)
 @for_each("size", [0, 2**20])
 def test_a_size_that_no_image_has(name, size, tmp_path):
-    limit = "at most 4096" if size else "at least 1"
-    with pytest.raises(
-        ConfigError, match=rf"image_size of .* must be .* of {limit}, not {size}\.$"
-    ):
+    message = "exceeds the limit of 4,096" if size else r"must be .* of at least 1, not 0\.$"
+    with pytest.raises(ConfigError, match=f"image_size.* {message}"):
         Job(config(name, image_size=size), tmp_path / "run")
     assert not list(tmp_path.iterdir())
 
