@@ -250,7 +250,7 @@ def check_effort(cfg: Mapping[str, Any], keys: Collection[str] | None = None) ->
         ("train.batch_size", train.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
         ("evaluate.batch_size", evaluate.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
     ):
-        number = max(value) if is_pair(value) else value
+        number = max(value) if value and is_pair(value) else value
         if isinstance(number, int) and (keys is None or key in keys):
             refuse_above(limit, number, key, unit)
 

@@ -64,7 +64,7 @@ def describe_score(row: Mapping[str, Any]) -> str:
     metric = row["metric"].partition("-")[0]  # what follows names a variant: lpips-alex-v0.1
     meaning = MEANINGS.get(metric, row.get("definition", ""))
     sentences = [meaning, DIRECTIONS[row["higher_is_better"]]]
-    if interval := row.get("interval"):
+    if (interval := row.get("interval")) and None not in interval:
         low, high = map(format_number, interval)
         sentences.append(f"The 95 % interval of this model's score is {low} to {high}.")
     table = [["method", row["unit"] or "score"], ["this model", format_number(row["value"])]]

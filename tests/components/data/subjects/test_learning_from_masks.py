@@ -215,6 +215,10 @@ def test_a_model_of_a_clip_draws_its_subject_over_the_filled_background(clip, ro
     empty = shot(LENGTH, pan=PAN, present=())[0][6]
     subject = shot(LENGTH, pan=PAN)[1][6]
     assert cv2.absdiff(editor.draw(6, layer="background"), empty)[subject].mean() < 4
+    (left, top, width, height), reduced = editor.canvas(6).window, editor.canvas(6).reduced(1000)
+    x, y = (round(each.mean()) for each in np.nonzero(subject)[::-1])
+    assert reduced.backdrop.shape == (height, width, 3)  # the page's preview has it too
+    assert (reduced.backdrop[y - top, x - left] == editor.draw(6, layer="background")[y, x]).all()
     cutout = Image.fromarray(editor.draw(6, layer="subject"))
     blend = np.asarray(Image.alpha_composite(Image.fromarray(empty).convert("RGBA"), cutout))
     assert np.abs(blend[..., :3] - editor.draw(6).astype(int))[subject].mean() < 4
