@@ -63,6 +63,7 @@ CONSTANTS = {
 }
 TRAIN = "train imm_puppets --cfg-options"
 FORECAST = "forecast forecast-puppets clip.mp4 --out out.mp4"
+PREDICT = "predict fomm-puppets clip.mp4 --out results"
 ANIMATE = "animate fomm-puppets photo.png clip.mp4 --out out.mp4"
 COMMANDS = [
     (f"{TRAIN} image_size={{}}", limits.MAX_IMAGE_SIDE),
@@ -80,6 +81,11 @@ COMMANDS = [
     (f"{FORECAST} --frames {{}}", limits.MAX_FORECAST_FRAMES),
     (f"{FORECAST} --fps {{}}", limits.MAX_FORECAST_FPS),
     (f"{ANIMATE} --batch-size {{}}", limits.MAX_BATCH_SIZE),
+    (f"{PREDICT} --batch-size {{}}", limits.MAX_BATCH_SIZE),
+    (f"{PREDICT} --individuals {{}}", limits.MAX_INDIVIDUALS),
+    (f"{PREDICT} --smooth {{}}", limits.MAX_SMOOTHED_FRAMES),
+    ("annotate data --points nose --frames {}", limits.MAX_PROPOSED_FRAMES),
+    ("fit data --minutes {}", limits.MAX_MINUTES),
     ("swap fomm-puppets photo.png clip.mp4 --out out.png", limits.MAX_SWAPPED_PICTURES),
 ]
 

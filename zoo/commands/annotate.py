@@ -112,6 +112,7 @@ def run(
         return _proofread(data, video, port, no_browser)
     if video is not None:
         raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
+    from registry.limits import MAX_PROPOSED_FRAMES, refuse_above
     from registry.runtime.device import use_device
     from registry.wording import format_count
     from zoo.annotate.session import PAGE, AnnotationSession
@@ -121,6 +122,7 @@ def run(
     from zoo.fewshot.labels.label_table import check_prepared
     from zoo.models.load import best_device
 
+    refuse_above(MAX_PROPOSED_FRAMES, frames, "--frames", "proposed frames")
     check_prepared(data)
     names = [name.strip() for name in points.split(",") if name.strip()]
     with use_device(device):

@@ -24,6 +24,7 @@ from registry.build import build
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
+from registry.limits import MAX_BATCH_SIZE, MAX_INDIVIDUALS, MAX_SMOOTHED_FRAMES, refuse_above
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.modules import eval_mode
@@ -124,6 +125,9 @@ class Predictor:
                 f"--flow-interval must be a number of frames from 1 to {MAX_FLOW_INTERVAL}, not "
                 f"{flow_interval!r}. With 1, the model sees every frame."
             )
+        refuse_above(MAX_BATCH_SIZE, batch_size, "--batch-size", "frames in a batch")
+        refuse_above(MAX_INDIVIDUALS, num_individuals, "--individuals", "individuals")
+        refuse_above(MAX_SMOOTHED_FRAMES, smooth, "--smooth", "frames")
         if fill_gaps < 0:
             raise ValueError(f"--fill-gaps must be a number of frames, not {fill_gaps}.")
         self.noun = noun = noun_of(model)

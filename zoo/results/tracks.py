@@ -19,6 +19,7 @@ from components.data.formats.regions import Regions
 from registry.errors import ConfigError
 from registry.findings import Finding, as_finding, warn
 from registry.instances import PossibleIdSwitch
+from registry.limits import MAX_SMOOTHED_FRAMES, refuse_above
 from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
 from zoo.results.masks import Masks, is_outdated
@@ -361,6 +362,7 @@ class Tracks:
         Returns:
             The smoothed tracks, and the mean distance in pixels by which a point moved.
         """
+        refuse_above(MAX_SMOOTHED_FRAMES, length, "length", "frames")
         if self._may_be_unrelated():
             warn(Finding("not_smoothed", NOT_TRACKED + ", so they are not smoothed."), stacklevel=2)
             return replace(self, xy=self.xy.astype(np.float32)), 0.0

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from components.data.store.reader import FrameStore
 from registry.errors import ConfigError
+from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.device import select_device
 from zoo.fewshot.evaluation.cross_validation import NUM_FOLDS
 from zoo.fewshot.labels.label_table import among, frame_name, labelled_instances
@@ -165,6 +166,7 @@ def check_request(options: Collection[str], minutes: float | None, plan: str | P
     """Raise ConfigError unless the length of a ``fit`` is given in one valid way at most."""
     if minutes is not None and not 0 < minutes < math.inf:
         raise ConfigError(f"--minutes must be a positive number, not {minutes}.")
+    refuse_above(MAX_MINUTES, minutes, "--minutes", "minutes")
     given = [
         *(["--minutes"] if minutes is not None else []),
         *(["--plan"] if plan is not None else []),

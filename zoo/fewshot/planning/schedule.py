@@ -11,6 +11,7 @@ from typing import Any
 from components.data.formats.text import read_text
 from registry.errors import ConfigError
 from registry.io.atomic import write_json
+from registry.limits import MAX_ITERATIONS
 from registry.runtime.device import select_device
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 
@@ -248,9 +249,10 @@ class StageMaker:
         )
         share = ADAPTATION_SHARE if cfg["adapt_only"] else 1
         count = min(count, pixels["iterations"] * pixels["batch_size"])
+        iterations = math.ceil(scale * ratio * self._pixel_iterations / factor)
         return Stage(
-            iterations=math.ceil(scale * ratio * self._pixel_iterations / factor),
-            head_iterations=math.ceil(scale * head / factor),
+            iterations=min(iterations, MAX_ITERATIONS),  # a GPU may do more in a week
+            head_iterations=min(math.ceil(scale * head / factor), MAX_ITERATIONS),
             num_views=self._num_views(share * max(scale, min(4 * scale, 1))),
             num_unlabelled=min(round(count * scale**0.5), max(count, MAX_UNLABELLED)),
             batch_factor=factor,
