@@ -15,6 +15,14 @@ from registry.config.runner_keys import (
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.findings import Finding, warn
+from registry.image_size import is_pair
+from registry.limits import (
+    MAX_BATCH_SIZE,
+    MAX_IMAGE_SIDE,
+    MAX_ITERATIONS,
+    MAX_LANDMARKS,
+    refuse_above,
+)
 from registry.typecheck import Part, check_arguments
 
 
@@ -225,6 +233,26 @@ def validate(cfg: Mapping[str, Any], path: str, *, allow_notes: bool = False) ->
     else:
         sections["train"] = effective_train_section(cfg)
     check_arguments(Sections, sections, "")
+
+
+def check_effort(cfg: Mapping[str, Any], keys: Collection[str] | None = None) -> None:
+    """Refuse the usual settings that exceed their limits; with ``keys``, only those among these.
+
+    It is no part of :func:`validate`, since a saved run opens however it was trained. The
+    components check their own sizes too, but only once the data have been read.
+    """
+    train = {} if is_recipe(cfg) else effective_train_section(cfg)
+    evaluate = cfg.get("evaluate") or {}
+    for key, value, limit, unit in (
+        ("image_size", cfg.get("image_size"), MAX_IMAGE_SIDE, "pixels along a side"),
+        ("num_landmarks", cfg.get("num_landmarks"), MAX_LANDMARKS, "landmarks"),
+        ("train.iterations", train.get("iterations"), MAX_ITERATIONS, "iterations"),
+        ("train.batch_size", train.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
+        ("evaluate.batch_size", evaluate.get("batch_size"), MAX_BATCH_SIZE, "items in a batch"),
+    ):
+        number = max(value) if value and is_pair(value) else value
+        if isinstance(number, int) and (keys is None or key in keys):
+            refuse_above(limit, number, key, unit)
 
 
 def warn_of_ignored_keys(cfg: Mapping[str, Any], used: Collection[str] = ()) -> None:

@@ -44,6 +44,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from registry.limits import MAX_PROPOSED_FRAMES, refuse_above
 from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, notice
 
 if TYPE_CHECKING:
@@ -114,6 +115,7 @@ def run(
         return _draw_regions(data, regions, serve)
     if frames is not None and frames < 0:
         raise UsageError(f"--frames must be a number of frames, not {frames}.")
+    refuse_above(MAX_PROPOSED_FRAMES, frames or 0, "--frames", "proposed frames")
     if _is_result(Path(data)):
         _refuse(given, f"'{data}' is a result, and not a set that `keypoint-zoo prepare` made")
         return _correct(data, video, frames, serve)
