@@ -36,7 +36,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "licence of the weights, such as apache-2.0; or other, with --license-text"
     parser.add_argument("--license", help=text)
     parser.add_argument("--license-text", metavar="FILE", type=Path, help="the text of the licence")
-    parser.add_argument("--name", help="name of the entry; default: that of the folder")
+    parser.add_argument("--name", help="name of the model; default: that of the repository")
     parser.add_argument("--out", metavar="DIR", help="the package; default: WORK_DIR/package")
     text = "install it as the weights of this entry; default: the entry of the run's config"
     parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
@@ -51,7 +51,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--image", metavar="FILE", help="an image for the model card; it is downscaled"
     )
     parser.add_argument("--hardware", help="hardware it was trained on; default: from its log")
-    text = "create a public repository instead of a private one"
+    text = "create a public repository, or publish in one that exists"
     parser.add_argument("--public", action="store_false", dest="private", default=None, help=text)
     parser.add_argument("--tag", help="tag the commit")
     parser.add_argument(

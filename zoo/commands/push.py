@@ -26,9 +26,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "instead, publish every entry with weights to this Hub user or organisation"
     parser.add_argument("--all", dest="owner", metavar="OWNER", help=text)
     visibility = parser.add_mutually_exclusive_group()
-    text = "refuse an existing repository that is public; a new one is private anyway"
+    text = "create a private repository, and refuse a public one; this is the default"
     visibility.add_argument("--private", action="store_true", default=None, help=text)
-    text = "make the repository visible to everyone"
+    text = "create a public repository, or publish in one that exists"
     visibility.add_argument(
         "--public", action="store_false", dest="private", default=None, help=text
     )

@@ -96,7 +96,7 @@ def plan_push(
     check_publishable(package)
     content = address_card(_read_files(package), repo_id)
     files, _ = _diff_files(content, _BranchHead(repo_id, None, None))
-    visibility = "private" if private is None or private else "public"
+    visibility = "private" if _is_private(private) else "public"
     return PushResult(repo_id, "", f"{constants.ENDPOINT}/{repo_id}", files, visibility, True)
 
 
@@ -149,7 +149,7 @@ def push(
             f"Tag '{tag}' of {repo_id} already exists, at {tagged_commit[:8]}. Nothing was "
             "published. Choose another tag."
         )
-    is_private = head.private if head.commit else private is None or bool(private)
+    is_private = _is_private(private)
     visibility = "private" if is_private else "public"
     if announce is not None:
         announce(
@@ -236,12 +236,18 @@ def _get_head(repo_id: str, branch: str | None, token: str | None) -> _BranchHea
 
 
 def _check_visibility(head: _BranchHead, private: bool | None) -> None:
-    if head.commit and private not in (None, head.private):
+    """Refuse a public repository unless one was asked for, and a private one if it was."""
+    if head.commit and head.private != _is_private(private):
+        visibility, verb = ("private", "leave out") if head.private else ("public", "give")
         raise errors.PublishRefusedError(
-            f"{head.repo_id} exists and is {'private' if head.private else 'public'}, which "
-            f"publishing does not change. Change it at {constants.ENDPOINT}/{head.repo_id}/"
-            "settings, or leave out the visibility."
+            f"{head.repo_id} exists and is {visibility}, which publishing does not change. Nothing "
+            f"was sent. Change it at {constants.ENDPOINT}/{head.repo_id}/settings, or {verb} "
+            "--public (private=False in Python)."
         )
+
+
+def _is_private(private: bool | None) -> bool:
+    return private is None or bool(private)
 
 
 def _check_same_weights(head: _BranchHead, content: Mapping[str, bytes]) -> None:

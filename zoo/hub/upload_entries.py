@@ -69,7 +69,8 @@ def _push_entry(
     except upload.RepositoryTakenError as error:
         from registry.runtime import shell  # here, as importing registry loads mmengine
 
-        command = shell.join(["keypoint-zoo", "push", str(folder), repo_id])
+        flags = ["--public"] if options.get("private") is False else []
+        command = shell.join(["keypoint-zoo", "push", str(folder), repo_id, *flags])
         return EntryPushResult(
             entry.name, repo_id, "refused", f"{error} To replace them: {command}"
         )

@@ -201,7 +201,7 @@ class Model(nn.Module):
             repo_id: ``owner/name``, or a name in your own account; created if missing.
             license: of the weights, such as ``apache-2.0``. By default it is that of the model's
                 package, or else ``unknown``.
-            private: False makes a new repository public.
+            private: False creates a public repository, and is needed to publish in one that exists.
             token: instead of the stored one.
             commit_message: its first line.
             revision: the branch, instead of main.

@@ -324,12 +324,13 @@ def check_license(license: Any, has_text: bool, where: str) -> None:
     if not isinstance(license, str) or not re.fullmatch(r"[a-z0-9][a-z0-9.-]*", license):
         problem = f"cannot be {license!r}" if license else "is missing"
         raise PublishRefusedError(
-            f"{where}: the licence of the weights {problem}. Give license='apache-2.0', another "
-            "identifier of the Hub, or 'other' with license_text."
+            f"{where}: the licence of the weights {problem}. Give --license (license in Python) "
+            "with an identifier of the Hub in lower case, such as apache-2.0, or with other."
         )
     if license == "other" and not has_text:
         raise PublishRefusedError(
-            f"{where}: license 'other' needs a LICENSE file in the package. Give license_text."
+            f"{where}: license 'other' needs a LICENSE file in the package. Give --license-text "
+            "FILE (license_text in Python)."
         )
 
 

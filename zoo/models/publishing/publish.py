@@ -48,8 +48,8 @@ def push(
     Args:
         source: a model, a finished run, or the folder of a package.
         repo_id: ``owner/name``, or a name in your own account; created if missing.
-        private: visibility of a new repository, private by default; an existing repository must
-            have the visibility given here, if any.
+        private: False creates a public repository, and is needed to publish in one that exists,
+            also for a pull request. Publishing never changes the visibility of a repository.
         branch: instead of main; created from main if missing.
         tag: tag for the commit; must not exist yet.
         create_pr: open a pull request instead.
@@ -65,7 +65,8 @@ def push(
             otherwise the card calls it ``unknown``.
 
     Raises:
-        PublishRefusedError: the package cannot be published, or the Hub refuses it.
+        PublishRefusedError: the package cannot be published, the repository has the other
+            visibility, or the Hub refuses it.
         PublishConflictError: the repository has changed in the meantime, the tag exists, or
             ``replace`` is False and it holds something else.
         AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
