@@ -12,6 +12,7 @@ import json
 import os
 import re
 import signal
+import stat
 import sys
 import threading
 import time
@@ -47,7 +48,8 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
 
     A reader sees the old file or the whole new one, never a part of it. The temporary file is
     deleted if the block ends with an error, Ctrl-C, or a SIGTERM or SIGHUP without other handler;
-    files left by a killed writer are found by :func:`find_stale_files`.
+    files left by a killed writer are found by :func:`find_stale_files`. The new file gets the
+    permissions of the one that it replaces.
 
     Args:
         path: the file to write; its folder is created if needed.
@@ -60,17 +62,23 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
     path = Path(path)
     # Random, because PIDs repeat across containers. The suffix stays: libraries infer the format.
     temporary = path.with_name(f".{shorten(path.stem)}.{os.urandom(4).hex()}.part{path.suffix}")
+    is_prepared = False
     with _exit_on_signals(), contextlib.ExitStack() as stack:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             # On Windows and SMB, a lock on the file itself would keep the block from writing it.
             stack.enter_context(locks.exclusive_lock(_lock_file_for(temporary)))
+            if os.path.isfile(path) and not path.stat().st_mode & stat.S_IROTH:
+                temporary.touch(0o600)  # others must not read it while it is being written either
+                os.utime(temporary, (0, 0))  # by which it is known to be unwritten
+                is_prepared = True
             yield temporary
-            if not temporary.exists():
+            if not temporary.exists() or (is_prepared and not temporary.stat().st_mtime):
                 raise OSError(f"cannot write '{path}': nothing was written.")
             if sync:
                 with temporary.open("r+b") as file:
                     os.fsync(file.fileno())
+            copy_permissions(path, temporary)
             rename_with_retry(os.replace, temporary, path)
         except Exception as error:
             translated = _translate_error(error, path, temporary)
@@ -80,6 +88,21 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
         finally:
             with contextlib.suppress(FileNotFoundError, PermissionError):  # Windows: still open
                 temporary.unlink()
+
+
+def copy_permissions(old: Path, new: Path) -> None:
+    """Give a file or folder the mode and the group of the one that it is to replace, if any."""
+    if sys.platform == "win32":  # where it inherits those of its folder
+        return
+    with contextlib.suppress(OSError):  # there is none, or the file system has no permissions
+        status = old.stat()
+        mode = stat.S_IMODE(status.st_mode)
+        try:
+            os.chown(new, -1, status.st_gid)
+        except OSError:  # another group must not get the rights of that one
+            mode &= ~stat.S_IRWXG | mode << 3
+        if old.is_dir() == new.is_dir():
+            new.chmod(mode | stat.S_IRWXU if new.is_dir() else mode)
 
 
 def write_json(path: Path, value: object, indent: int | None = 2) -> None:

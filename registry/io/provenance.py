@@ -170,7 +170,7 @@ def keep_users_files(folder: Path) -> None:
             continue
         copy = _name_copy(file)
         with atomic_write(copy) as temporary:
-            shutil.copyfile(file, temporary)
+            shutil.copy(file, temporary)
         show(Finding("file_kept", KEPT, "note", file=file, copy=copy.name))
 
 

@@ -71,11 +71,13 @@ def write_package(
 
 def replace_folder(staging: Path, dest: Path) -> None:
     """Put a complete `staging_folder` in the place of ``dest``, which a failure leaves as it is."""
-    from registry.io.atomic import rename_with_retry
+    from registry.io.atomic import copy_permissions, rename_with_retry
 
     backup = _temporary_path(dest, "old")
     try:
         if dest.exists():
+            for path in staging.rglob("*"):
+                copy_permissions(dest / path.relative_to(staging), path)
             rename_with_retry(os.rename, dest, backup)
         rename_with_retry(os.rename, staging, dest)
         _fsync_folder(dest.parent)
@@ -89,12 +91,14 @@ def staging_folder(dest: Path, *, wait: bool = True) -> Iterator[Path]:
 
     Temporary folders left by killed writers of ``dest`` are removed first.
     """
+    from registry.io.atomic import copy_permissions
     from registry.io.folders import claim_file
 
     with claim_file(dest, wait=wait) as locked:
         _clean_up(dest, locked)
         staging = _temporary_path(dest, "staging")
         staging.mkdir()
+        copy_permissions(dest, staging)
         try:
             yield staging
         finally:
