@@ -93,7 +93,7 @@ def test_discover_and_animate(run):
 def test_build_a_method(run, hub, capsys):  # noqa: F811
     variables = run("build-a-method")
     assert variables["pixels"].shape == (6, 16, 2)
-    assert "author's module `my_parts`" in Path("my_package/README.md").read_text("utf-8")
+    assert "author's component `encoders/" in Path("my_package/README.md").read_text("utf-8")
     assert "python -m zoo publish" in capsys.readouterr().out
     shared = variables["zoo"].load("hf:alice/dilated-puppets")
     batch = shared.preprocess(variables["images"])

@@ -295,7 +295,7 @@ def _find_training_config(
     config_file = config_of_model(config_file, _model_section(model)["model"])
     options = dict(training.get("overrides") or entry.options)
     redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
-    required = [key for key in redacted if key.startswith(("data.test", "data.fit"))]
+    required = [key for key in redacted if key.startswith(("data.test", "data.fit", "evaluate"))]
     if required and not has_data and required[0] not in overrides:
         raise ConfigError(
             f"{ref} was measured on files whose path is not published. Give it with --cfg-options "

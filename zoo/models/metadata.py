@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
-
-from torch import nn
 
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments
@@ -17,7 +14,6 @@ from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
 from registry.errors import ConfigError
-from registry.findings import Finding, warn
 from registry.io.run_record import read_framing
 from registry.plugins import find_plugin
 from registry.protocols import Pipeline
@@ -171,37 +167,6 @@ def find_plugins(model: Any) -> list[dict[str, str]]:
                 "requires": f"{distribution}>={version}",
             }
     return list(origins.values())
-
-
-def without_local_finder(preprocess: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a ``preprocess`` section; without its finder if that needs a local file, and warn."""
-    path = next(_iter_local_paths(preprocess.get("finder")), None)
-    if path is None:
-        return dict(preprocess)
-    message = (
-        "the subject finder needs '{path}', which is a path on this machine. The package therefore "
-        "names no finder, and cropping takes the default one."
-    )
-    warn(Finding("local_finder", message, path=path), stacklevel=2)
-    return {key: value for key, value in preprocess.items() if key != "finder"}
-
-
-def _iter_local_paths(node: Any) -> Iterator[str]:
-    if isinstance(node, Mapping):
-        node = [value for key, value in node.items() if key != "type"]
-    if isinstance(node, (list, tuple)):
-        for value in node:
-            yield from _iter_local_paths(value)
-    elif isinstance(node, str) and (os.path.isabs(node) or os.path.exists(node)):
-        yield node
-
-
-def find_local_modules(model: nn.Module, cfg: Mapping[str, Any]) -> list[str]:
-    """Return those modules that a config imports by ``plugins`` and that define a model's parts."""
-    used = {f"{type(part).__module__}." for part in model.modules()}
-    return [
-        name for name in cfg.get("plugins", ()) if any(each.startswith(f"{name}.") for each in used)
-    ]
 
 
 def find_types(node: Any) -> list[str]:

@@ -146,7 +146,7 @@ def test_pushing_again_changes_nothing_and_sets_the_missing_tag(hub, client, tmp
         f"answered with status 503: broken on purpose. Push again to set the tag."
     )
     for changed in (False, False):
-        again = client(PUSH, folder, "alice/again", tag="v1", token=ALICE)
+        again = client(PUSH, folder, "alice/again", tag="v1", token=ALICE, private=False)
         assert (again["commit"], again["changed"], again["files"]) == (commit, changed, {})
     assert again["visibility"] == "public"
     assert hub.repos["alice/again"].refs["v1"] == commit
@@ -159,10 +159,12 @@ def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
     old, new = (make_package(tmp_path / f"{v}", value=float(v)) for v in (1, 2))
     stray = {"notes.ipynb": b"{}", "assets/old.png": b"1"}
     hub.commit("alice/careful", stray)
-    was = client(PUSH, old, "alice/careful", token=ALICE, tag="v1")
+    was = client(PUSH, old, "alice/careful", token=ALICE, private=False, tag="v1")
     assert was["deleted"] == ["assets/old.png"]
     assert "notes.ipynb" in hub.content("alice/careful")  # no file of a package: left alone
-    now = client(PUSH, new, "alice/careful", token=ALICE, parent=was["commit"])["commit"]
+    now = client(PUSH, new, "alice/careful", token=ALICE, private=False, parent=was["commit"])[
+        "commit"
+    ]
     for options, kind, text in [
         (
             {"parent": was["commit"]},
@@ -179,8 +181,9 @@ def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
         (
             {"private": True},
             "PublishRefusedError",
-            "alice/careful exists and is public, which publishing does not change. Change it at "
-            f"{hub.url}/alice/careful/settings, or leave out the visibility.",
+            "alice/careful exists and is public, which publishing does not change. Nothing was "
+            f"sent. Change it at {hub.url}/alice/careful/settings, or give --public (private=False "
+            "in Python).",
         ),
         (
             {"create_pr": True, "tag": "v2"},
@@ -188,13 +191,15 @@ def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
             "a pull request cannot have a tag. Leave out one of them.",
         ),
     ]:
-        error = client.fail(PUSH, old, "alice/careful", token=ALICE, **options)
+        error = client.fail(
+            PUSH, old, "alice/careful", token=ALICE, **{"private": False, **options}
+        )
         assert (error.kind, error.text) == (kind, text)
     unlicensed = make_package(tmp_path / "none", license="")
-    error = client.fail(PUSH, unlicensed, "alice/careful", token=ALICE)
+    error = client.fail(PUSH, unlicensed, "alice/careful", token=ALICE, private=False)
     assert error.kind == "PublishRefusedError"
     assert hub.repos["alice/careful"].refs["main"] == now
-    pull = client(PUSH, old, "alice/careful", token=BOB, create_pr=True)
+    pull = client(PUSH, old, "alice/careful", token=BOB, private=False, create_pr=True)
     assert pull["url"] == f"{hub.url}/alice/careful/discussions/1"
     assert hub.repos["alice/careful"].refs["main"] == now
 
@@ -222,7 +227,7 @@ def test_a_head_that_moves_never_gives_two_halves(hub, client, tmp_path):
     mine = make_package(tmp_path / "mine", value=9.0)
     start = published(hub, "alice/moving", value=1.0)
     hub.fault("preupload", before=lambda: published(hub, "alice/moving", value=2.0))
-    error = client.fail(PUSH, mine, "alice/moving", token=ALICE)
+    error = client.fail(PUSH, mine, "alice/moving", token=ALICE, private=False)
     now = hub.repos["alice/moving"].refs["main"]
     assert error.text == (
         f"alice/moving has changed since you started (was {start[:8]}, is {now[:8]}). Nothing was "
@@ -628,7 +633,11 @@ def test_three_processes_pull_and_two_push_at_once(hub, client, tmp_path):
     hub.fault("preupload", times=2, delay=0.5)  # both have seen the head by then
     folders = [make_package(tmp_path / f"{v}", value=float(v)) for v in (1, 2)]
     calls = [
-        {"name": PUSH, "args": [str(folder), "alice/busy"], "kwargs": {"token": ALICE}}
+        {
+            "name": PUSH,
+            "args": [str(folder), "alice/busy"],
+            "kwargs": {"token": ALICE, "private": False},
+        }
         for folder in folders
     ]
     results = client.together(*calls)
@@ -711,16 +720,16 @@ def test_an_edited_card_loads_and_its_terms_survive_a_push(hub, client, tmp_path
     assert weight(client(PULL, "hf:alice/terms")["path"]) == 1.0
     client(PULL, "hf:alice/terms", dest=tmp_path / "copy", offline=True)
     assert (open_package(tmp_path / "copy").root / "README.md").read_bytes() == card
-    assert not client(PUSH, old, "alice/terms", token=ALICE)["changed"]
+    assert not client(PUSH, old, "alice/terms", token=ALICE, private=False)["changed"]
 
     for value in (2.0, 3.0):
         new = make_package(tmp_path / str(value), value=value)
-        pushed = client("announced_push", new, "alice/terms", token=ALICE)
+        pushed = client("announced_push", new, "alice/terms", token=ALICE, private=False)
         assert "keeps its extra_gated_prompt" in pushed["announced"][1]
         fields = ModelCard(hub.content("alice/terms")["README.md"].decode()).data
         assert fields["extra_gated_prompt"] == "For research only.\nNur für die Forschung.\n"
         assert weight(client(PULL, "hf:alice/terms")["path"]) == value
-        assert not client(PUSH, new, "alice/terms", token=ALICE)["changed"]
+        assert not client(PUSH, new, "alice/terms", token=ALICE, private=False)["changed"]
 
 
 @pytest.mark.slow

@@ -125,16 +125,19 @@ def test_other_weights_and_files_stay_until_they_are_replaced_by_name(hub, clien
     hub.commit(f"alice/{SECOND}", {"README.md": b"Mine", "pytorch_model.bin": b"other weights"})
     published(hub, f"alice/{THIRD}", name=THIRD, pictures=("old.png",))  # the same weights
     before = [hub.content(f"alice/{name}") for name in (FIRST, SECOND)]
-    assert statuses(push_all(client, "--dry-run")[1])[:2] == ["refused"] * 2
-    code, rows = push_all(client)
+    assert statuses(push_all(client)[1]) == ["refused"] * 3  # they are public
+    assert statuses(push_all(client, "--public", "--dry-run")[1])[:2] == ["refused"] * 2
+    code, rows = push_all(client, "--public")
     assert (code, statuses(rows)) == (1, ["refused", "refused", "published"])
     assert [hub.content(f"alice/{name}") for name in (FIRST, SECOND)] == before
     assert hub.content(f"alice/{THIRD}") == folder_content(folders[THIRD])
     assert rows[FIRST]["reason"].startswith(f"alice/{FIRST} holds other weights")
-    assert rows[FIRST]["reason"].endswith(f"keypoint-zoo push {folders[FIRST]} alice/{FIRST}")
+    assert rows[FIRST]["reason"].endswith(f"zoo push {folders[FIRST]} alice/{FIRST} --public")
 
-    assert run(client, folders[FIRST], "--message", "Retrained", f"alice/{FIRST}")[0] == 0
-    assert statuses(push_all(client)[1]) == ["unchanged", "refused", "unchanged"]
+    assert (
+        run(client, folders[FIRST], "--message", "Retrained", f"alice/{FIRST}", "--public")[0] == 0
+    )
+    assert statuses(push_all(client, "--public")[1]) == ["unchanged", "refused", "unchanged"]
 
 
 @pytest.mark.slow

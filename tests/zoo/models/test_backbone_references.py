@@ -17,6 +17,7 @@ from huggingface_hub import constants
 import zoo
 from registry.build import build_model
 from registry.io import checkpoint
+from tests.support.hub_endpoint import use_endpoint
 from tests.support.hub_packages import folder_content
 from tests.support.hub_server import serve, unreachable
 from tests.support.hub_state import ALICE
@@ -53,13 +54,6 @@ def config(weights: str = f"hf:{REPO}", **encoder) -> dict:
     cfg = training_config()
     cfg["model"]["encoder"] = node
     return cfg
-
-
-def use_endpoint(patch: pytest.MonkeyPatch, url: str) -> None:
-    template = constants.HUGGINGFACE_CO_URL_TEMPLATE.replace(constants.ENDPOINT, url)
-    patch.setattr(constants, "HUGGINGFACE_CO_URL_TEMPLATE", template)
-    patch.setattr(constants, "ENDPOINT", url)
-    patch.setattr(hf.hf_api.api, "endpoint", url)
 
 
 @pytest.fixture(scope="module")

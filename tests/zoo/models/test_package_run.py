@@ -209,15 +209,6 @@ def test_nothing_of_this_machine_is_in_it(finished, package):
                 assert len(private) < 4 or private not in text, file.name
 
 
-def test_places_of_someones_files_are_left_out():
-    value = {"type": "datasets/frames", "root": "/data/mine", "clips": ["a\\b", 3, "left_hip"]}
-    assert run_history._redact_paths(value) == {
-        "type": "datasets/frames",
-        "root": "PATH",
-        "clips": ["PATH", 3, "left_hip"],
-    }
-
-
 @pytest.mark.slow
 def test_the_preview_is_three_frames_and_small(finished, tmp_path):
     work = shutil.copytree(finished, tmp_path / finished.name)
@@ -403,12 +394,12 @@ def test_a_run_of_no_entry(finished, tmp_path):
         (work / name).write_bytes((finished / name).read_bytes())
     assert "my-own" not in index.all_entries()
     actual = open_package(package_run.package_run(work, tmp_path / "out", license="mit"))
-    assert actual.config["name"] == "my-own"
+    assert actual.config["name"] == "model"
     training = actual.config["training"]
     assert (training["dataset"], training["split"]) == ("puppets", "train")
     assert not {"config", "overrides", "seconds"} & set(training)
     assert actual.evaluation["results"][0]["command"] == (
-        "keypoint-zoo evaluate CONFIG --checkpoint my-own"
+        "keypoint-zoo evaluate CONFIG --checkpoint model"
     )
     assert not (actual.root / "assets").exists()
 

@@ -18,13 +18,14 @@ from zoo.catalog.model_refs import Access
 from zoo.errors import ZooError
 from zoo.models.model import Model
 from zoo.models.publishing.model_card.card import find_credits
+from zoo.models.publishing.privacy import OWN_MODEL
 from zoo.models.publishing.run_history import History, read_history
 from zoo.models.weights import read_backbones
 from zoo.package.card_edits import get_user_notes
 from zoo.package.reader import Package, open_package
 from zoo.package.safetensors_io import read_tensors
 
-LASTING_KEYS = ("mask_supervision", "finders", "modules")  # they stay true after more training
+LASTING_KEYS = ("mask_supervision", "finders")  # they stay true after more training
 Weights = Mapping[str, Tensor]
 
 
@@ -58,7 +59,8 @@ def inherit_history(model: nn.Module, stored: Weights, name: str, repo_id: str |
 
 def _derive(model: Model, history: History, credits: dict[str, Any]) -> History:
     """Return the history of weights that only started from those of ``history``."""
-    base = f"hf:{model.entry.repo_id}" if model.entry.repo_id else model.entry.name
+    name = OWN_MODEL if model.package is None else model.entry.name  # a run's is that of its folder
+    base = f"hf:{model.entry.repo_id}" if model.entry.repo_id else name
     lasting = {key: value for key, value in history.training.items() if key in LASTING_KEYS}
     preface = f"These notes describe `{base}`, from which this model started.\n\n"
     notes = preface + history.notes if history.notes else ""

@@ -19,6 +19,7 @@ from registry.io.run_record import read_framing
 from registry.io.start_weights import read_start
 from registry.runtime import shell
 from registry.training.work_dir import load_pipeline
+from zoo.catalog import index
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
 from zoo.models.publishing.run_history import Scores, read_history, read_scores
@@ -48,8 +49,8 @@ def package_run(
         work_dir: folder of a finished run: config.json, last.pth, and if present metrics.json,
             scalars.jsonl, log.txt, held_out.gif and panels.
         dest: the package.
-        name: the name of the entry; default: that of ``repo_id``, else of the folder, with hyphens
-            instead of underscores.
+        name: the name of the entry; default: that of ``repo_id``, else that of the folder if an
+            entry has it, else ``model``.
         checkpoint_name: its weights: "last.pth", or "best.pth", chosen on the validation set.
         dtype: the weights are rounded to it. The rounded model is evaluated again, which needs the
             config's data, unless ``metrics`` has its scores.
@@ -76,7 +77,9 @@ def package_run(
             "Finish the run first: keypoint-zoo train "
             + shell.join([str(work_dir / "config.json"), "--work-dir", str(work_dir), "--resume"])
         )
-    name = name or schema.to_entry_name(repo_id or work_dir.resolve().name)
+    if not name:  # a folder may be named after a patient
+        name = schema.to_entry_name(repo_id or work_dir.resolve().name)
+        name = name if repo_id or name in index.all_entries() else "model"
     schema.check_name(name, "name")
     saved = checkpoint.load(checkpoint_file)
     if metrics and not Path(metrics).is_file():

@@ -7,7 +7,7 @@ import json
 import math
 import shlex
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
@@ -27,12 +27,19 @@ from registry.errors import ConfigError
 from registry.io import provenance
 from registry.io.run_record import read_run_record
 from registry.migrations.former_configs import config_of_model
-from registry.roles import ROLES
 from registry.runtime import shell
 from registry.training.initial_weights import CREDITS_KEY
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
-from zoo.models.metadata import find_local_modules
+from zoo.catalog.model_refs import CHECKPOINTS
+from zoo.models.architecture import get_architecture
+from zoo.models.publishing.privacy import (
+    OWN_MODEL,
+    PRIVATE,
+    find_public_words,
+    is_public_name,
+    redact,
+)
 from zoo.models.runs import describe_fit, training_seconds
 from zoo.package import schema
 
@@ -92,7 +99,8 @@ def read_history(
     names = (n.replace("_", "-") for n in (name, record.config or "", work_dir.resolve().name))
     entry = next(filter(None, map(entries.get, names)), None)
     config = entry.config if entry is not None else None
-    overrides = _find_overrides(cfg, config) if config is not None else None
+    words = find_public_words(cfg, get_architecture(cfg), cfg.get("keypoint_names"))
+    overrides = _find_overrides(cfg, config, words) if config is not None else None
     dataset = entry.dataset if entry is not None else ""
     test_data = _describe_dataset(cfg, "test", overrides, dataset)
     train_data = _describe_dataset(
@@ -116,24 +124,23 @@ def read_history(
             f"({error!r}). Write them again: keypoint-zoo evaluate "
             f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
-    bases = {Path(source).name for source in init_sources(cfg)}  # without the author's folders
+    bases = {source if is_public_name(source) else OWN_MODEL for source in init_sources(cfg)}
     training = {
         "dataset": train_data["id"],
         "split": train_data["split"],
         "steps": int(saved.get("iteration", 0)),
-        "selection": checkpoint_file.stem,
+        "selection": checkpoint_file.stem if checkpoint_file.name in CHECKPOINTS else None,
         "seed": cfg["train"].get("seed", 0),
         "hardware": hardware or ", then ".join(record.hardware) or "not recorded",
         "release": record.release,
-        "config_name": record.config,
-        "inferred": _redact_paths(record.inferred),
+        "config_name": record.config if is_public_name(record.config or "") else None,
+        "inferred": [_redact_inference(row, words) for row in record.inferred],
         "finders": list(record.finders),
         "mask_supervision": ", ".join(record.mask_supervision) or None,
         "seconds": round(seconds) if (seconds := training_seconds(work_dir)) else None,
         "config": config.name if config is not None else None,
         "overrides": overrides,
         "base": ", ".join(sorted(bases)) or None,
-        "modules": find_local_modules(model, cfg) or None,
         "commit": commit or _library_commit(),
         **describe_fit(work_dir),
     }
@@ -172,7 +179,10 @@ def _get_metric_and_data(
     dataset_type, split = source["data"]["type"], source["data"].get("split")
     if (test_cfg.get("type"), test_cfg.get("split")) == (dataset_type, split):
         return source["metric"], test_data
-    return source["metric"], {"id": dataset_type.split("/")[-1], "split": split}
+    return source["metric"], {
+        "id": dataset_type.split("/")[-1],
+        "split": _redact_split(source["data"]),
+    }
 
 
 def _to_evaluation_row(
@@ -182,8 +192,10 @@ def _to_evaluation_row(
     baselines = {
         key: value if _is_finite(value) else None for key, value in row["baselines"].items()
     }
+    config, _, protocol = row["protocol"].rpartition(":")  # as `evaluate --protocol` names it
     return {
         **{key: row[key] for key in COPIED_RESULT_KEYS},
+        **({"protocol": f"{PRIVATE}:{protocol}"} if config and not is_public_name(config) else {}),
         "dataset": {"id": data["id"], "name": data["id"], "split": data["split"]},
         "definition": _describe_metric(metric, row.get("extra", {})),
         "interval": row["interval"] if all(map(_is_finite, row["interval"])) else None,
@@ -201,11 +213,10 @@ def _describe_metric(metric: Mapping[str, Any], extra: Mapping[str, float]) -> s
     """Return the first sentence of the metric's docstring, its arguments, and what was fitted."""
     doc = get_docstring(resolve(metric["type"], "evaluate.metrics"))
     parts = [" ".join(doc.split("\n\n")[0].replace("``", "").split())]
-    arguments = {key: value for key, value in metric.items() if key != "type"}
+    public = redact(metric, find_public_words(metric))
+    arguments = {key: value for key, value in public.items() if key != "type"}
     if arguments:
-        parts.append(
-            ", ".join(f"{key} {_redact_paths(value)}" for key, value in arguments.items()) + "."
-        )
+        parts.append(", ".join(f"{key} {value}" for key, value in arguments.items()) + ".")
     if "frames fitted on" in extra:
         parts.append(f"Fitted on {extra['frames fitted on']:.0f} annotated frames.")
     return " ".join(parts)
@@ -224,18 +235,32 @@ def _evaluate_command(name: str, config: Path | None, overrides: Mapping[str, An
     relevant = {
         k: v for k, v in (overrides or {}).items() if not k.startswith(("train.", "losses."))
     }
-    redacted = {key: value for key, value in relevant.items() if '"PATH"' in json.dumps(value)}
+    redacted = {
+        key: value for key, value in relevant.items() if f'"{PRIVATE}"' in json.dumps(value)
+    }
     options = [f"{k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in redacted.items()]
     return shlex.join([*arguments, *(["--cfg-options", *options] if options else [])])
 
 
-def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
-    """Return the differences from the entry's config, as options that lead to this config."""
+def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]) -> dict[str, Any]:
+    """Return the differences from the entry's config, as options that lead to this config.
+
+    Their texts are redacted, but for ``words`` and those of the entry's config.
+    """
     config = config_of_model(config, cfg["model"])
-    base = {k: v for k, v in load_config(config).items() if not isinstance(v, dict)}
-    variables = {key: cfg[key] for key, value in base.items() if cfg.get(key, value) != value}
-    expected = dict(flatten(load_config(config, variables)))
-    actual = dict(flatten(cfg))
+    shipped = load_config(config)
+    words = {*words, *find_public_words(None, shipped)}
+    # A private variable is not applied, so that each key which depends on it shows as a difference.
+    variables = {
+        key: cfg[key]
+        for key, value in shipped.items()
+        if not isinstance(value, dict)
+        and cfg.get(key, value) != value
+        and cfg[key] == redact(cfg[key], words)
+    }
+    adapted = load_config(config, variables)
+    cfg = redact(cfg, {*words, *find_public_words(None, adapted)})
+    expected, actual = dict(flatten(adapted)), dict(flatten(cfg))
     keys = [
         key
         for key in {**expected, **actual}
@@ -262,22 +287,12 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
         if any(key.startswith(f"{section}.") for key in (*added, *removed)):
             options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
             options[section] = cfg[section]
-    return {**variables, **_redact_paths(options)}
+    return {**variables, **options}
 
 
 def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
     parent = key[: key.rfind(".") + 1]
     return not any(other.startswith(parent) for other in expected)
-
-
-def _redact_paths(value: Any) -> Any:
-    """Return a value with local file paths replaced by PATH."""
-    if isinstance(value, (list, tuple)):
-        return [_redact_paths(item) for item in value]
-    if isinstance(value, Mapping):
-        return {key: _redact_paths(item) for key, item in value.items()}
-    text = value if isinstance(value, str) and value.split("/")[0] not in ROLES else ""
-    return "PATH" if "/" in text or "\\" in text else value
 
 
 def _describe_dataset(
@@ -294,7 +309,19 @@ def _describe_dataset(
         if dataset and node and not overridden
         else frames.get("type", "none").split("/")[-1]
     )
-    return {"id": name, "split": frames.get("split")}
+    return {"id": name, "split": _redact_split(frames)}
+
+
+def _redact_split(dataset: Mapping[str, Any]) -> Any:
+    return redact(dataset.get("split"), find_public_words(dataset))
+
+
+def _redact_inference(row: Mapping[str, Any], words: Collection[str]) -> dict[str, Any]:
+    """Return an inference without its private texts; those on a prior name only keypoints."""
+    if row["code"].startswith("prior_"):
+        return dict(row)
+    key = PRIVATE if row["key"].startswith("origins.") else row["key"]
+    return {**redact(row, words), "code": row["code"], "key": key}
 
 
 def _library_commit() -> str | None:
@@ -340,7 +367,7 @@ def _stack_frames(animation: Path, count: int = 3) -> Image.Image:
 def _encode_png(image: Image.Image) -> bytes:
     """Return a PNG, shrunk to at most ``MAX_PREVIEW_BYTES`` bytes; a synthetic one stays marked."""
     metadata = png_metadata() if image.info.get("Comment") == NOTE else None
-    image.info.pop("transparency", None)  # the median cut refuses a transparent colour
+    image.info.clear()  # it may name files, and the median cut refuses a transparent colour
     while True:
         buffer = io.BytesIO()
         quantized = image.quantize(256, Image.Quantize.MEDIANCUT)  # keeps the levels of grey

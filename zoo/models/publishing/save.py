@@ -29,13 +29,13 @@ from zoo.models.metadata import (
     describe_model,
     find_plugins,
     pretrained_backbones,
-    without_local_finder,
 )
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.publishing.backbones import find_references
 from zoo.models.publishing.model_card.card import render_card
 from zoo.models.publishing.origin import inherit_history
+from zoo.models.publishing.privacy import find_local_path, redact_backbone, without_local_finder
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
@@ -96,7 +96,8 @@ def save(
             model that keeps its config keeps its record; otherwise ``cfg`` decides.
 
     Raises:
-        PublishRefusedError: there is no licence, or the weights are not finite.
+        PublishRefusedError: there is no licence, the weights are not finite, or ``repo_id`` is
+            given and building the model needs a local file.
         IntegrityError: the saved package computes different outputs; nothing was written.
         FileExistsError: ``dest`` exists.
     """
@@ -112,6 +113,11 @@ def save(
     if framing is None and cfg == run_config and isinstance(model, Model) and model.preprocess:
         framing = model.preprocess.to_record()
     architecture, preprocess, keypoints = _describe_model(model, cfg, name, framing)
+    if repo_id is not None and (path := find_local_path(architecture)):
+        raise PublishRefusedError(
+            f"'{name}' is built from '{path}', a path that its package would publish and that "
+            "others lack. Give that part a model of the Hub, or its values, instead of the path."
+        )
     with torch.random.fork_rng(devices=[]):
         rebuilt = build_architecture(architecture, name)
     expected = rebuilt.state_dict()
@@ -296,7 +302,7 @@ def _describe_model(
 
 def _describe_backbones(model: nn.Module, cfg: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return the ``pretrained`` entry of ``training``; nothing for a model trained from scratch."""
-    backbones = pretrained_backbones(cfg) if cfg is not None else []
+    backbones: Any = [*map(redact_backbone, pretrained_backbones(cfg))] if cfg is not None else []
     # the architecture of a loaded package says weights="random", whatever it started from
     if not backbones and (package := getattr(model, "package", None)) is not None:
         backbones = package.config["training"].get("pretrained")

@@ -32,7 +32,7 @@ def render_backbone_licences(config: Mapping[str, Any]) -> str:
         name, licence = inline_code(row.get("name")), escape(row.get("license")) or "not stated"
         source = f"{name}, licence: {licence}"
         if row.get("file"):
-            source = f"the local file {inline_code(row['file'])}; if that is a copy of {source}"
+            source = f"a local file; if that is a copy of {source}"
         lines.append(f"- {inline_code(row.get('part'))}: {source}")
     intro = "These parts started from pretrained weights, whose terms also apply:"
     return f"\n\n{intro}\n\n" + "\n".join(lines) if lines else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from collections.abc import Mapping
 from typing import Any
@@ -87,12 +88,11 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
         "separately."
         for plugin in config["plugins"]
     )
-    if isinstance(modules := config["training"].get("modules"), list):
-        plugins += "".join(
-            f"\n\nThis needs the author's module {inline_code(module)}, which is not in this "
-            "package. Import it before you load the model."
-            for module in modules
-        )
+    plugins += "".join(
+        f"\n\nThis needs the author's component {inline_code(name)}, which is not in this package. "
+        "Import the module that registers it before you load the model."
+        for name in _find_own_components(config)
+    )
     downloads = "".join(
         f"\n\nThe backbone of {inline_code(ref.part)} is not in this package. Loading downloads "
         f"it once: {inline_code(ref.filename)} of {inline_code(ref.repo_id)} "
@@ -104,6 +104,18 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
     comment = FOLDER_COMMENT if reference == "dir:." else ""
     example = f"```python\n{imports}\n\nmodel = zoo.load({quoted}){comment}\n{code}```"
     return _render_crop_advice(config, reference) + example + plugins + downloads
+
+
+def _find_own_components(config: Mapping[str, Any]) -> list[str]:
+    """Return the parts of a model that neither the library nor an installed plugin has."""
+    from registry.roles import ROLES  # registry loads mmengine
+
+    known = {name for role in ROLES.values() for name in role.built_in()}
+    known |= {plugin["component"] for plugin in config["plugins"]}
+    names = [part["type"] for part in config["components"].values()]
+    # Further down, a type without a role may be a setting, such as that of a norm.
+    names += re.findall(r'"type": "(\w+/[\w/]+)"', json.dumps(config["architecture"]))
+    return [name for name in dict.fromkeys(names) if name not in known]
 
 
 def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
