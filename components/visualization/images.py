@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from components.data.media.own_results import png_metadata
+from components.data.media.own_results import NOTE, png_metadata
 from registry.io.atomic import atomic_write
 
 if TYPE_CHECKING:  # preparing data needs no torch
@@ -70,17 +70,19 @@ def add_border(image: Tensor, scale: int, *, new: bool = False, aspect: float = 
     return cv2.copyMakeBorder(enlarge(image, scale, aspect), *border, value=BORDER_COLOURS[new])
 
 
-def encode_png(image: np.ndarray, *, synthetic: bool = False) -> bytes:
-    """Return the PNG of (H, W, 3) uint8 RGB; if ``synthetic``, it says that a model drew it."""
-    if not synthetic:
+def encode_png(image: np.ndarray, *, synthetic: bool = False, note: str | None = None) -> bytes:
+    """Return the PNG of (H, W, 3) uint8 RGB; its comment is ``note``, or that a model drew it."""
+    if (note := NOTE if synthetic else note) is None:
         return cv2.imencode(".png", cv2.cvtColor(image, cv2.COLOR_RGB2BGR))[1].tobytes()
     buffer = io.BytesIO()
-    Image.fromarray(image).save(buffer, "PNG", pnginfo=png_metadata(), compress_level=1)
+    Image.fromarray(image).save(buffer, "PNG", pnginfo=png_metadata(note), compress_level=1)
     return buffer.getvalue()
 
 
-def write_png(path: Path, image: np.ndarray, *, synthetic: bool = False) -> None:
+def write_png(
+    path: Path, image: np.ndarray, *, synthetic: bool = False, note: str | None = None
+) -> None:
     """Write what :func:`encode_png` returns, atomically."""
     with atomic_write(path) as temporary:
         # not imwrite, which does not report a full disk
-        temporary.write_bytes(encode_png(image, synthetic=synthetic))
+        temporary.write_bytes(encode_png(image, synthetic=synthetic, note=note))

@@ -1,6 +1,7 @@
 """The rule for what a command writes, which every such command follows through this module.
 
-1. An output has one writer, and never replaces an input: :func:`claim_folder`, :func:`claim_file`.
+1. An output replaces only an earlier result of its kind, and no input: :func:`check_output`. It
+   has one writer: :func:`claim_folder`, :func:`claim_file`.
 2. A repeated command resumes, redoes what has changed, or refuses and names the difference. The
    record of the inputs is that of :mod:`registry.io.provenance`.
 3. Nothing is left over. A claim removes the temporary files of killed writers, and
@@ -13,9 +14,11 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import re
 import traceback
 from collections.abc import Iterable, Iterator, Mapping
 from contextvars import ContextVar
+from dataclasses import dataclass
 from pathlib import Path
 
 from registry.io import provenance
@@ -24,6 +27,92 @@ from registry.io.locks import exclusive_lock
 from registry.runtime.progress import write_line
 
 _reentrant: ContextVar[tuple[str, ...]] = ContextVar("reentrant_claims", default=())
+_claimed: ContextVar[tuple[Path, ...]] = ContextVar("claimed_files", default=())
+
+MARK_BYTES = 1 << 20  # of each end of a file, in which its mark is sought
+# The previews of a run and of a package, which have the mark of a command's result.
+MODEL_PREVIEWS = ("held_out.gif", "training_frames.gif", "panels", "assets")
+
+
+@dataclass(frozen=True, slots=True)
+class FileKind:
+    """A kind of result. Its files are known by their content, so they may be moved and copied.
+
+    Attributes:
+        name: for messages, without an article.
+        suffixes: those that name a format which its writer has, in lower case; '' for none.
+        mark: a regular expression for bytes that its files have near one of their ends, and that
+            the user's own files of such a format lack.
+    """
+
+    name: str
+    suffixes: tuple[str, ...]
+    mark: bytes
+
+
+_DRAWN = rb"[Dd]rawn by (a model of )?keypoint-zoo"  # in the comment of the file
+PICTURE = FileKind("picture", (".png",), _DRAWN)
+CLIP = FileKind("clip", (".mp4", ".gif"), _DRAWN)
+REPORT = FileKind("report", (".html", ".htm", ""), rb"<h2>Usage</h2>\s*<pre>[^<]* YOUR_VIDEO")
+# Rows of scores, or the object in which a command gives its findings or its error.
+SCORES = FileKind(
+    "file of scores",
+    (".json", ""),
+    rb'\A\[(\]\s*\Z|\s+\{[^\0]*"higher_is_better")|\n  "findings": \[|\A\{\s+"error": \{\s+"class"',
+)
+
+
+def check_output(
+    path: Path, kind: FileKind | None, inputs: Iterable[str | Path] = (), flag: str = "--out"
+) -> None:
+    """Check, before the work, that a result may be written to a path.
+
+    The path must be free, an empty file, or an earlier result of that kind. So a file that is read
+    without being named, as in a folder of pictures or in a run, is safe too.
+
+    Args:
+        path: as the user has named it.
+        kind: None checks only the inputs, for a writer that knows its own files in another way.
+        inputs: what the result is made from. These are not replaced even if they are results.
+        flag: with which the user has named the path, for messages.
+
+    Raises:
+        ValueError: it is an input under any name, has the suffix of another format, or holds
+            something else.
+    """
+    if os.path.exists(path) and any(os.path.exists(i) and path.samefile(i) for i in inputs):
+        raise ValueError(f"{flag} '{path}' is an input. Give another {flag}.")
+    if kind is None:
+        return
+    if path.suffix.lower() not in kind.suffixes:
+        raise ValueError(f"{flag} '{path}' must end in {' or '.join(filter(None, kind.suffixes))}.")
+    if os.path.exists(path) and not is_replaceable(path, kind):
+        raise ValueError(
+            f"'{path}' exists, and is no {kind.name} that this command has written. Move it away, "
+            f"or give another {flag}."
+        )
+
+
+def is_replaceable(path: Path, kind: FileKind) -> bool:
+    """Return whether a path is an empty file or a result of a kind, and no part of a model."""
+    real = Path(os.path.realpath(path))
+    is_preview = any(
+        part.name in MODEL_PREVIEWS and part.with_name(weights).is_file()
+        for part in (real, real.parent)
+        for weights in ("last.pth", "model.safetensors")
+    )
+    if is_preview or not path.is_file():
+        return False
+    with path.open("rb") as file:
+        content = file.read(MARK_BYTES)
+        file.seek(max(len(content), path.stat().st_size - MARK_BYTES))
+        content += file.read()
+    return not content or re.search(kind.mark, content) is not None
+
+
+def is_claimed(file: Path) -> bool:
+    """Return whether a file is an earlier result that this thread is about to replace."""
+    return any(os.path.exists(path) and path.samefile(file) for path in _claimed.get())
 
 
 @contextlib.contextmanager
@@ -66,13 +155,19 @@ def claim_folder(
 
 @contextlib.contextmanager
 def claim_file(
-    path: Path, *, inputs: Iterable[str | Path] = (), wait: bool = False, clean: bool = True
+    path: Path,
+    kind: FileKind | None = None,
+    *,
+    inputs: Iterable[str | Path] = (),
+    wait: bool = False,
+    clean: bool = True,
 ) -> Iterator[bool]:
     """Be the only writer of one result in a folder that may hold others.
 
     Args:
         path: a file, a folder that is replaced as a whole, or the stem of several files.
-        inputs: files that the result is made from.
+        kind, inputs: as for :func:`check_output`. Within the block, an earlier result of that kind
+            is left out of the pictures of its folder.
         wait: for another writer, instead of refusing. This suits writes that take a moment.
         clean: first remove what killed writers have left beside it, which lists the folder.
 
@@ -81,20 +176,18 @@ def claim_file(
 
     Raises:
         ConfigError: another command is writing the result.
-        ValueError: it is one of the inputs.
+        ValueError: :func:`check_output` refuses it.
         OSError: its folder cannot be written.
     """
-    check_not_input(path, inputs)
+    check_output(path, kind, inputs)
     with _lock(lock_file_of(path), path, "" if wait else _busy_message(path)) as has_locks:
         if clean:
             find_stale_files(path.parent, remove=True, recursive=False)
-        yield has_locks
-
-
-def check_not_input(path: Path, inputs: Iterable[str | Path], flag: str = "--out") -> None:
-    """Raise ValueError if a result would replace one of its inputs, under any name."""
-    if path.exists() and any(os.path.exists(each) and path.samefile(each) for each in inputs):
-        raise ValueError(f"{flag} '{path}' is an input. Give another {flag}.")
+        token = _claimed.set((*_claimed.get(), path) if kind else _claimed.get())
+        try:
+            yield has_locks
+        finally:
+            _claimed.reset(token)
 
 
 def lock_file_of(path: Path) -> Path:

@@ -43,6 +43,7 @@ REPLACED_FILES = (
     *("config.json", "metrics.json", "usual.json", "dashboards.json", "scalars.jsonl", "best.pth"),
     *("curve.png", "keypoints.png", "held_out.gif", "training_frames.gif", "training.png"),
     *("plan.json", "next_frame.txt", "learning_curve.png", "suspect_labels.csv"),
+    *("teacher.csv", "teacher.safetensors"),
 )
 KEPT = "{file} has the name of a file that this command may replace. Yours is kept as {copy}."
 

@@ -176,11 +176,11 @@ def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
                 stack.enter_context(advise_for({}))
             run, json_file = options.pop("run"), options.pop("json")
             if isinstance(json_file, str):
-                from registry.io.folders import check_not_input
+                from registry.io.folders import SCORES, check_output
 
                 named, json_file = json_file, None  # nor may the error be written there
                 values = (value for value in options.values() if isinstance(value, str))
-                check_not_input(Path(named), values, "--json")
+                check_output(Path(named), SCORES, values, "--json")
                 json_file = named
             if json_file:  # progress is not part of the document
                 stack.enter_context(contextlib.redirect_stdout(sys.stderr))

@@ -36,11 +36,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
     """Run the command."""
-    from registry.io.folders import check_not_input
+    from registry.io.folders import check_output
     from zoo.models.export import export
     from zoo.models.load import load
 
-    check_not_input(Path(out), [ref, *(images or ())])
+    check_output(Path(out), None, [ref, *(images or ())])
     model, batch = load(ref), None
     if images:
         if model.preprocess is None:

@@ -25,12 +25,14 @@ from registry.errors import did_you_mean
 from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.io.atomic import atomic_write
+from registry.io.folders import FileKind, check_output
 from registry.runtime.modules import unwrap_model
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.models.load import load
 from zoo.models.model import Model
+from zoo.models.publishing.privacy import without_local_finder
 from zoo.package.writer import staging_folder
 
 Format = Literal["onnx", "torch_export"]
@@ -116,7 +118,7 @@ def export(
 
     Args:
         model: a :class:`zoo.Model` or a plain pipeline, which is not changed; or a reference.
-        out: the file, ``.onnx`` or ``.pt2``; replaced only if the new file passes.
+        out: the file, ``.onnx`` or ``.pt2``; an earlier export is replaced if this one passes.
         format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for current onnxscript),
             or ``torch_export``.
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them,
@@ -130,11 +132,11 @@ def export(
             another size, or an optional dependency is missing.
         IntegrityError: the file does not compute what the model does.
     """
+    out = Path(out)
+    write, read = _get_backend(format, out)
     model = unwrap_model(model)
     if isinstance(model, (str, os.PathLike)):
         model = load(model)
-    out = Path(out)
-    write, read = _get_backend(format, out)
     method = PART_METHODS.get(part)
     if method is None:
         raise ExportError(f"there is no part '{part}'.{did_you_mean(part, PART_METHODS)}")
@@ -167,7 +169,7 @@ def export(
             "inputs": net.inputs,
             "outputs": net.outputs,
             "image_size": size,
-            **({"preprocess": framing} if framing else {}),
+            **({"preprocess": without_local_finder(framing)} if framing else {}),
             "range": [0, 1],
             "takes_crops": takes_crops,
             **(_describe_window(model) if isinstance(model, Student) else {}),
@@ -325,7 +327,7 @@ def _nan_last(difference: float) -> tuple[bool, float]:
 
 
 def _get_backend(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., Any]]:
-    """Return the functions that write and read a format."""
+    """Return the functions that write and read a format, once it is known that ``out`` takes it."""
     backends: dict[str, Any] = {
         "onnx": (".onnx", _write_onnx, _read_onnx),
         "torch_export": (".pt2", _write_torch_export, lambda f: torch.export.load(f).module()),
@@ -333,8 +335,7 @@ def _get_backend(format: str, out: Path) -> tuple[Callable[..., None], Callable[
     if format not in backends:
         raise ValueError(f"there is no format '{format}'.{did_you_mean(format, backends)}")
     suffix, write, read = backends[format]
-    if out.suffix != suffix:
-        raise ValueError(f"{out}: a file of format {format} must end with {suffix}.")
+    check_output(out, FileKind("export", (suffix,), re.escape(METADATA_KEY.encode())))
     missing = [m for m in ("onnx", "onnxscript", "onnxruntime") if find_spec(m) is None]
     if format == "onnx" and missing:
         raise ExportError(
@@ -349,9 +350,11 @@ def _export_program(
     """Return the network as one graph, and the dynamic axes of its inputs."""
     batch = torch.export.Dim("batch", max=2**31 - 1)  # torch 2.6 fails without bounds
     dynamic_shapes = tuple({0: batch} for _ in example)
-    return torch.export.export(
-        net, example, dynamic_shapes=dynamic_shapes, strict=False
-    ), dynamic_shapes
+    program = torch.export.export(net, example, dynamic_shapes=dynamic_shapes, strict=False)
+    for module in program.graph_module.modules():
+        for node in module.graph.nodes if isinstance(module, torch.fx.GraphModule) else ():
+            node.meta.pop("stack_trace", None)  # it holds the paths and lines of the source files
+    return program, dynamic_shapes
 
 
 def _write_torch_export(
@@ -379,6 +382,8 @@ def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, descriptio
             dynamic_shapes=dynamic_shapes,  # for the name of the axis
         )
     assert onnx_program is not None
+    for node in onnx_program.model.graph.all_nodes():  # the exporter has traced it again
+        node.metadata_props.clear()
     onnx_program.model.metadata_props[METADATA_KEY] = description
     onnx_program.save(file, external_data=False)
 

@@ -169,7 +169,9 @@ def _find_unlisted_file(dest: Path) -> str | None:
     """Return a file that is not part of the package; replacing the folder would delete it."""
     listed: set[str] = set()
     with suppress(OSError, ZooError, KeyError, TypeError):
-        listed = {*read_json(dest / "manifest.json", dest.name)["files"], "manifest.json"}
+        manifest = read_json(dest / "manifest.json", dest.name)
+        if manifest["format_version"] and "config.json" in manifest["files"]:  # not another tool's
+            listed = {*manifest["files"], "manifest.json"}
     paths = (path.relative_to(dest).as_posix() for path in dest.rglob("*") if not path.is_dir())
     return next((path for path in sorted(paths) if path not in listed), None)
 

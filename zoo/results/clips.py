@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
 from PIL import Image
 
+from components.data.media.own_results import DRAWN_FILE_SUFFIXES, OVERLAY_NOTE, is_own_result
 from components.data.media.video import MAX_PLAYBACK_FPS
 from components.data.media.video_writer import (
     TRANSPARENT_SUFFIXES,
@@ -15,8 +17,8 @@ from components.data.media.video_writer import (
     write_transparent_video,
     write_video,
 )
-from registry.io.atomic import atomic_write
-from registry.io.folders import check_not_input
+from components.visualization.images import write_png
+from registry.io.folders import CLIP, check_output
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
 from zoo.recordings.recording import Recording
@@ -25,14 +27,13 @@ from zoo.results.masks import WHITE
 from zoo.results.png_folder import write_png_folder
 from zoo.results.source_frames import TracksLike, describe_playback, iter_images, list_predicted
 
-OVERLAY_SUFFIXES = (".mp4", ".gif")
 MAX_DRIFT_FRAMES = 0.5  # of a frame's time from the one that a constant rate gives it
 QUANTIZER = 26  # encodes a third faster than the default, into half the bytes, at over 40 dB
 
 
 def save_overlay(recording: Recording, tracks: TracksLike, path: Path, strict: bool = True) -> Path:
     """See `Tracks.save_overlay`, and `iter_images` for ``strict``."""
-    _check_suffix(path, OVERLAY_SUFFIXES, tracks)
+    _check_path(path, CLIP.suffixes, recording, tracks)
     size = marker_reference_size(tracks)
     trail = 0 if recording.reader is None else TRAIL_FRAMES
     images = iter_images(recording, tracks, list_predicted(tracks), strict)
@@ -42,7 +43,7 @@ def save_overlay(recording: Recording, tracks: TracksLike, path: Path, strict: b
 
 def save_cutout(recording: Recording, tracks: TracksLike, path: Path) -> Path:
     """See `Tracks.save_cutout`."""
-    _check_suffix(path, TRANSPARENT_SUFFIXES, tracks)
+    _check_path(path, TRANSPARENT_SUFFIXES, recording, tracks)
     images = iter_images(recording, tracks, list_predicted(tracks))
     cutouts = ((t, _cut_out(image, tracks.masks[t])) for t, image in images)
     return _save(recording, tracks, cutouts, path)
@@ -70,21 +71,28 @@ def _get_suffix(path: Path) -> str:
     return path.suffix.lower() if path.suffix[1:].isalnum() else ""
 
 
-def _check_suffix(path: Path, videos: tuple[str, ...], tracks: TracksLike) -> None:
+def _check_path(
+    path: Path, videos: tuple[str, ...], recording: Recording, tracks: TracksLike
+) -> None:
     suffixes = (*videos, ".png") if len(list_predicted(tracks)) == 1 else videos
     if _get_suffix(path) not in ("", *suffixes):
         raise ValueError(
             f"cannot write these frames as '{path}'. End the name with {' or '.join(suffixes)}, "
             "or leave out the suffix for a folder of PNG files."
         )
+    inputs = [*recording.images, *{file.parent for file in recording.images}]
+    inputs += [] if recording.reader is None else [recording.path]
+    # A folder has a digest, and a result of `predict` is known by the table beside it.
+    needs_mark = _get_suffix(path) and not (
+        path.name.endswith(DRAWN_FILE_SUFFIXES) and is_own_result(path)
+    )
+    kind = replace(CLIP, name="overlay or cut-out", suffixes=suffixes)
+    check_output(path, kind if needs_mark else None, inputs, "path")
 
 
 def _save(
     recording: Recording, tracks: TracksLike, images: Iterator[tuple[int, Array]], path: Path
 ) -> Path:
-    folders = {file.parent for file in recording.images}
-    videos = [] if recording.reader is None else [recording.path]
-    check_not_input(path, [*videos, *recording.images, *folders], "path")
     total = len(list_predicted(tracks))
     suffix = _get_suffix(path)
     if not suffix:
@@ -94,13 +102,16 @@ def _save(
     fps, aspect = describe_playback(recording, tracks)
     if suffix == ".png":
         [image] = frames
-        with atomic_write(path) as temporary:
-            Image.fromarray(image).save(temporary, "PNG")
+        write_png(path, image, note=OVERLAY_NOTE)
     elif suffix == ".gif":
-        write_gif(path, frames, fps)
+        write_gif(path, frames, fps, note=OVERLAY_NOTE)
     elif suffix in TRANSPARENT_SUFFIXES:
         times = _find_uneven_times(tracks, fps)
-        write_transparent_video(path, frames, fps, pixel_aspect_ratio=aspect, times=times)
+        write_transparent_video(
+            path, frames, fps, pixel_aspect_ratio=aspect, times=times, note=OVERLAY_NOTE
+        )
     else:
-        write_video(path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER)
+        write_video(
+            path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER, note=OVERLAY_NOTE
+        )
     return path

@@ -15,13 +15,17 @@ import torch
 from registry.advice import public_function
 from registry.config.loaded import ConfigRef
 from registry.errors import ConfigError
-from registry.io.folders import claim_folder
+from registry.io.folders import FileKind, check_output, claim_folder
 from registry.runtime.distributed import init_independent_ranks
 from registry.type_aliases import PathLike
 from zoo.reports.result_tables import summarize_comparison, write_comparison
 from zoo.training import sweep
 from zoo.training.process_pool import run_in_processes
 from zoo.training.train import experiment_context
+
+TABLES = FileKind(
+    "comparison", (".md", ".html", ".json"), rb'(\A# |<h1>)\d+ runs|\A\{\s+"minutes": '
+)
 
 
 @dataclass(frozen=True)
@@ -119,6 +123,8 @@ def compare(
         raise ConfigError("a comparison needs --minutes above 0 and --seeds of at least 1.")
     if isinstance(configs, str) or not isinstance(configs, Sequence):
         configs = [configs]
+    for suffix in TABLES.suffixes:
+        check_output(folder / f"compare{suffix}", TABLES)
     with experiment_context(device, precision, "Stopped. The same call continues."):
         rank, world_size = init_independent_ranks(launcher)
         planned = sweep.plan_runs(configs, folder, minutes, grid or {}, seeds, data, options)

@@ -11,7 +11,13 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
-from components.data.formats.labels import Labels, Source, individual_titles, to_scored_points
+from components.data.formats.labels import (
+    SCORER,
+    Labels,
+    Source,
+    individual_titles,
+    to_scored_points,
+)
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -390,9 +396,11 @@ def _sleap_template(labels: Labels, count: int, open_video: bool) -> Any:
         video.fps = labels.fps
     individuals = [sleap_io.Track(name) for name in individual_titles(labels, count)]
     placeholder = np.ones((1, count, len(labels.names), 3))
-    return sleap_io.Labels.from_numpy(
+    template = sleap_io.Labels.from_numpy(
         placeholder, [video], [skeleton], individuals, return_confidence=True
     )
+    template.provenance["software"] = SCORER  # which tells it from a project with labels
+    return template
 
 
 def _replace_dataset(file: Any, name: str, data: Array) -> None:

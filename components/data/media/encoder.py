@@ -80,9 +80,12 @@ def encode_rgba(
     fps: float,
     pixel_aspect_ratio: float,
     times: Iterable[float] | None,
+    comment: str | None = None,
 ) -> None:
     """Write frames (H, W, 4) with their alpha channel; see `write_transparent_video`."""
     with av.open(f"file:{path.absolute()}", "w") as output:
+        if comment is not None:
+            output.metadata["comment"] = comment
         codec = _RGBA_CODECS[path.suffix.lower()]
         stream = _add_video_stream(output, fps, pixel_aspect_ratio, *codec)
         ticks = _start_clock(stream, times)

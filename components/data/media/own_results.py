@@ -16,6 +16,8 @@ from pathlib import Path
 
 from PIL.PngImagePlugin import PngInfo
 
+from registry.io.folders import is_claimed
+
 # What `predict` writes, after the name of the recording.
 TABLE_SUFFIX = "_landmarks.csv"
 MASKS_SUFFIX = "_masks"
@@ -35,6 +37,7 @@ PREVIEW_MARKS = {
 # IPTC's term for pictures that a model has made or changed, which photo services read
 SOURCE_TYPE = "http://cv.iptc.org/newscodes/digitalsourcetype/compositeWithTrainedAlgorithmicMedia"
 NOTE = f"Synthetic: drawn by a model of keypoint-zoo, and not a recording. {SOURCE_TYPE}"
+OVERLAY_NOTE = "Drawn by keypoint-zoo."  # by either note, a file is known to be an earlier result
 XMP = (
     '<x:xmpmeta xmlns:x="adobe:ns:meta/">'
     '<rdf:RDF xmlns:rdf="http://www.w3.org/1999/02/22-rdf-syntax-ns#">'
@@ -65,8 +68,9 @@ def may_be_own_file(name: str) -> bool:
 
 def without_own_results(files: Sequence[Path]) -> list[Path]:
     """Return those files of a folder that are no results; all of them if there are no others."""
+    files = [file for file in files if not is_claimed(file)]
     kept = [file for file in files if not (may_be_own_file(file.name) and is_own_result(file))]
-    return kept or list(files)
+    return kept or files
 
 
 def _has_points(folder: Path, name: str) -> bool:
@@ -75,9 +79,10 @@ def _has_points(folder: Path, name: str) -> bool:
     return os.path.isfile(folder / (name + TABLE_SUFFIX)) or any(folder.glob(unfinished))
 
 
-def png_metadata() -> PngInfo:
-    """Return the note as Pillow's ``pnginfo``."""
+def png_metadata(note: str = NOTE) -> PngInfo:
+    """Return a note as Pillow's ``pnginfo``."""
     info = PngInfo()
-    info.add_text("Comment", NOTE)
-    info.add_itxt("XML:com.adobe.xmp", XMP)
+    info.add_text("Comment", note)
+    if note == NOTE:
+        info.add_itxt("XML:com.adobe.xmp", XMP)
     return info

@@ -36,6 +36,7 @@ def write_video(
     times: Times | None = None,
     quantizer: int | None = None,
     synthetic: bool = False,
+    note: str | None = None,
 ) -> None:
     """Write RGB frames as H.264, which browsers, phones and presentation software can play.
 
@@ -52,6 +53,7 @@ def write_video(
         quantizer: x264's ``qp`` for all frames, from 0 (lossless) to 51. With None, the encoder
             chooses one for each frame, which takes longer.
         synthetic: say in the file's comment that a model drew the frames.
+        note: the comment otherwise.
 
     Raises:
         ValueError: there are no frames, or they differ in size.
@@ -62,7 +64,7 @@ def write_video(
 
     from components.data.media.encoder import encode_h264
 
-    frames, comment = _check_frames(path, frames), NOTE if synthetic else None
+    frames, comment = _check_frames(path, frames), NOTE if synthetic else note
     with atomic_write(path) as temporary:
         try:
             encode_h264(
@@ -79,6 +81,7 @@ def write_transparent_video(
     *,
     pixel_aspect_ratio: float = 1.0,
     times: Times | None = None,
+    note: str | None = None,
 ) -> None:
     """Write frames (H, W, 4) uint8 RGBA as VP9 in a .webm file, or ProRes 4444 in a .mov file.
 
@@ -91,7 +94,7 @@ def write_transparent_video(
     frames = _check_frames(path, frames)
     with atomic_write(path) as temporary:
         try:
-            encode_rgba(temporary, frames, fps, pixel_aspect_ratio, times)
+            encode_rgba(temporary, frames, fps, pixel_aspect_ratio, times, note)
         except FFmpegError as error:
             raise OSError(f"cannot write '{path}': {error.strerror}") from error
 
@@ -103,6 +106,7 @@ def write_gif(
     *,
     times: Times | None = None,
     synthetic: bool = False,
+    note: str | None = None,
 ) -> None:
     """Write RGB frames as a GIF that loops forever; the arguments are those of `write_video`.
 
@@ -117,7 +121,7 @@ def write_gif(
         # Pillow's own writer would buffer all frames; stream them, each with its own palette
         for index, (image, delay) in enumerate(_iter_gif_frames(path, frames, fps, times)):
             if index == 0:
-                info = {"loop": 0, "comment": NOTE if synthetic else None}
+                info = {"loop": 0, "comment": NOTE if synthetic else note}
                 file.writelines(GifImagePlugin.getheader(image, info=info)[0])
             options: dict[str, Any] = {"include_color_table": True, "duration": 10 * delay}
             file.writelines(GifImagePlugin.getdata(image, **options))

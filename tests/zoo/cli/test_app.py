@@ -265,8 +265,11 @@ def test_verify(ask, answer, model, demo):
 
 
 def test_an_answer_that_cannot_be_written_is_one_line_and_still_printed(ask, monkeypatch, tmp_path):
-    monkeypatch.setattr("zoo.commands.evaluate.run", lambda **_: CommandResult({}, ["the scores"]))
-    (tmp_path / "there.json").mkdir()
+    def run(**_):
+        (tmp_path / "there.json").mkdir()  # after the path was checked
+        return CommandResult({}, ["the scores"])
+
+    monkeypatch.setattr("zoo.commands.evaluate.run", run)
     code, out, err = ask("evaluate", "x", "--json", tmp_path / "there.json")
     assert (code, out) == (2, "the scores\n")
     assert err.count("\n") == 1

@@ -270,13 +270,13 @@ RULES = {
 def test_what_does_not_compute_the_same_is_not_written(message, tmp_path):
     rule, format, error = RULES[message]
     path = tmp_path / f"model.{SUFFIX[format]}"
-    path.write_text("the old one")
+    path.write_text("the old keypoint-zoo.json")
     dark = torch.full((2, 3, 16, 16), 0.2)
     with pytest.raises(error, match=message) as raised:
         export(Toy(rule), path, format, images=dark)
     assert "\n" not in str(raised.value)
     assert list(tmp_path.iterdir()) == [path]
-    assert path.read_text() == "the old one"
+    assert path.read_text() == "the old keypoint-zoo.json"
 
 
 def test_mistakes_are_named(tmp_path):
@@ -289,7 +289,7 @@ def test_mistakes_are_named(tmp_path):
         return str(raised.value)
 
     assert message(toy, format="onxx") == "there is no format 'onxx'. Did you mean 'onnx'?"
-    assert message(toy, format="onnx").endswith("a file of format onnx must end with .onnx.")
+    assert message(toy, format="onnx").endswith("must end in .onnx.")
     assert message(toy, part="render") == "there is no part 'render'. Did you mean 'renderer'?"
     assert message(toy, part="renderer") == "Toy has no renderer: it lacks a method reconstruct()."
     assert message(nn.Identity()) == "Identity has no detector: it lacks a method predict()."
