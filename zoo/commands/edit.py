@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import (
@@ -79,6 +80,7 @@ def run(
     if layer != "render" and out is None:
         raise UsageError("--layer needs --out. The page has its own choice of layers.")
     notice("importing torch ...", passing=True)
+    from registry.io.folders import PICTURE, claim_file
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
     from zoo.rendering.edit_pose import PAGE, Editor, write_edit
@@ -91,7 +93,7 @@ def run(
     moves: dict[Any, Sequence[float]] = {
         int(m[1]) if m[1].isdecimal() else m[1]: (float(m[2]), float(m[3])) for m in matches if m
     }
-    with use_device(device):
+    with claim_file(Path(out), PICTURE, inputs=inputs), use_device(device):
         editor = Editor(ref, inputs, box, crop=crop, subject=subject)
         landmarks = write_edit(editor, inputs[0], moves, out, layer)
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]

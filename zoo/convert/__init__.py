@@ -104,13 +104,16 @@ def convert(
             hint = _suggest_entries(state, source, path) if target.entry else ""
             raise ConfigError(f"{error}{hint}") from error
         parts = converter.files(path).values() if hasattr(converter, "files") else [path]
-        sums = [f"{part.name} (sha256 {sha256(part.read_bytes()).hexdigest()})" for part in parts]
+        sums = [f"sha256 {sha256(part.read_bytes()).hexdigest()}" for part in parts]
     base = CONVERTED_PREFIX + ", ".join(sums)
-    training: dict[str, Any] = {"dataset": target.dataset, "config": target.name, "base": base}
+    training: dict[str, Any] = {"dataset": target.dataset, "base": base}
+    name = "model"  # unless it is an entry's, since the user's own config file may have any name
+    if target.entry is not None:
+        name = training["config"] = target.name
     if target.overrides:
         training["overrides"] = dict(target.overrides)
     return save(
-        model, out, name=target.name, license=license, cfg=target.cfg, training=training, **options
+        model, out, name=name, license=license, cfg=target.cfg, training=training, **options
     )
 
 

@@ -116,7 +116,7 @@ def _copy_aside(root: Path, stem: str, files: Sequence[str]) -> Path:
     folder = next(folder for folder in folders if not folder.exists())
     for file in files:
         with atomic_write(folder / file) as temporary:
-            shutil.copyfile(root / file, temporary)
+            shutil.copy(root / file, temporary)
     return folder
 
 

@@ -395,6 +395,7 @@ def _write_results(
     """Run the model on one recording, then write its overlays and tables."""
     name, resume_files = folder.result_name(recording.path), {}
     folder.protect(recording.images)
+    folder.check_names(name)
     if not recording.is_images:
         for clip in recording.clips:
             stem = f"{name}_{clip}" if recording.is_prepared else name

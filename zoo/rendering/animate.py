@@ -25,7 +25,7 @@ from components.rendering.relative_motion import pose_distance
 from registry.contract import Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding
-from registry.io.folders import check_not_input
+from registry.io.folders import CLIP, check_output
 from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
@@ -341,12 +341,10 @@ def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) 
 
 def check_paths(out: Path, *inputs: Path) -> None:
     """Check the paths before the model is loaded; an input is never overwritten."""
-    if out.suffix.lower() not in (".mp4", ".gif"):
-        raise ValueError(f"--out '{out}' must end in .mp4 or .gif.")
+    check_output(out, CLIP, inputs)
     for path in inputs:
         if not path.exists():
             raise FileNotFoundError(f"there is no input '{path}'. Give an image and a video.")
-    check_not_input(out, inputs)
 
 
 def iter_batches(

@@ -25,7 +25,7 @@ from components.visualization.images import encode_png, to_uint8, write_png
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding, KeypointZooWarning, warn, with_origin
-from registry.io.folders import claim_file
+from registry.io.folders import PICTURE, claim_file
 from registry.runtime.progress import write_line
 from registry.runtime.threads import take_turns
 from registry.type_aliases import Array
@@ -284,8 +284,9 @@ def edit(
     Raises:
         ValueError: there is no such landmark or layer.
     """
-    editor = Editor(ref, [image], box, crop=crop, subject=subject)
-    return write_edit(editor, image, moves, out, layer)
+    with claim_file(Path(out), PICTURE, inputs=[image]):
+        editor = Editor(ref, [image], box, crop=crop, subject=subject)
+        return write_edit(editor, image, moves, out, layer)
 
 
 def write_edit(
@@ -295,7 +296,7 @@ def write_edit(
     out: str | Path,
     layer: str,
 ) -> list[list[float]]:
-    """Do what :func:`edit` does, with an editor that has opened the image."""
+    """Do what :func:`edit` does, with an editor that has opened the image after the claim."""
     affine = editor.affines[0]
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     names = list(editor.model.keypoints["names"])
@@ -310,9 +311,8 @@ def write_edit(
         if not editor.find_shown(0)[index]:
             raise ValueError(f"--move: '{image}' does not show {names[index]}. Move another one.")
         pixels[index] += offset
-    with claim_file(Path(out), inputs=[image]):
-        drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
-        write_png(Path(out), drawn, synthetic=True)
+    drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
+    write_png(Path(out), drawn, synthetic=True)
     landmarks: list[list[float]] = pixels.tolist()
     return landmarks
 
@@ -341,7 +341,13 @@ def swap(
 
     Source: factorized fig 5; keypointgan fig 11
     """
-    editor = Editor(ref, images, box, crop=crop, subject=subject)
+    with claim_file(Path(out), PICTURE, inputs=images):
+        editor = Editor(ref, images, box, crop=crop, subject=subject)
+        write_png(Path(out), _draw_grid(editor), synthetic=True)
+    return len(editor.frames)
+
+
+def _draw_grid(editor: Editor) -> Image:
     indices, scale = range(len(editor.frames)), editor._canvas(0).magnification
     pictures = [editor.original(i) for i in indices]
     cell_height, cell_width = scale * np.max([picture.shape[:2] for picture in pictures], 0)
@@ -360,9 +366,7 @@ def swap(
     for appearance in indices:
         cells = [make_cell(_draw_pair(editor, appearance, pose)) for pose in indices]
         rows.append(np.hstack([originals[appearance], *cells]))
-    with claim_file(Path(out), inputs=images):
-        write_png(Path(out), np.vstack(rows), synthetic=True)
-    return len(indices)
+    return np.vstack(rows)
 
 
 def _draw_pair(editor: Editor, appearance: int, pose: int) -> Image:

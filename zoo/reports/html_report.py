@@ -12,7 +12,7 @@ from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
 from registry.framing import CROP_KEY, unwrap_node
-from registry.io.folders import claim_file
+from registry.io.folders import REPORT, check_output, claim_file
 from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score
@@ -82,6 +82,8 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         command = predict_command(ref, package.config.get("usual"), crops_by_itself=crops)
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
         images = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
+    path = Path(out) if out is not None else folder / "report.html"
+    check_output(path, REPORT, [ref])
     try:
         label_free = score(ref, without_labels=True)
     except ConfigError:  # its dataset is not on this machine
@@ -96,8 +98,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         if image.is_file():
             page += [f"<h2>{caption}</h2>", html_image(image, caption)]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
-    path = Path(out) if out is not None else folder / "report.html"
-    with claim_file(path, inputs=[ref, *images]):
+    with claim_file(path):
         write_text(path, html_page(title, page))
     return path, findings
 

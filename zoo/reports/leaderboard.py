@@ -17,7 +17,7 @@ from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
-from registry.io.folders import LeftOut, claim_folder, replace_outputs
+from registry.io.folders import FileKind, LeftOut, check_output, claim_folder, replace_outputs
 from registry.migrations.folders import read_leaderboard_inputs
 from registry.runtime.progress import write_line
 from zoo.errors import ZooError
@@ -48,6 +48,9 @@ def leaderboard(
     """
     file, config_text = out / "leaderboard.json", locate_config(data).read_text("utf-8")
     left_out = LeftOut(ZooError, OSError, ValueError)
+    pages = FileKind("leaderboard", (".md", ".html"), rb"(\A# |<h1>)Models on ")
+    for suffix in pages.suffixes:
+        check_output(file.with_suffix(suffix), pages)
     with claim_folder(out):
         inputs = _digest_test_data(data, out)
         scores = _read_scores(file, config_text, inputs)

@@ -14,10 +14,18 @@ from pathlib import Path
 from components.data.formats.csv_tables import escape_cell, time_decimals
 from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
 from components.data.formats.result_formats import FORMATS, check_formats, write_result
-from components.data.media.own_results import OVERLAY_SUFFIXES, TABLE_SUFFIX
+from components.data.media.own_results import DRAWN_FILE_SUFFIXES, OVERLAY_SUFFIXES, TABLE_SUFFIX
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
-from registry.io.folders import claim_file, remove_outdated, sha256
+from registry.io.folders import (
+    CLIP,
+    FileKind,
+    check_output,
+    claim_file,
+    is_replaceable,
+    remove_outdated,
+    sha256,
+)
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
 from zoo.recordings.recording import name_of_drawn, recording_name
@@ -107,6 +115,18 @@ class OutputFolder:
                 "rename the input."
             )
         return path
+
+    def check_names(self, name: str) -> None:
+        """Raise ValueError if the first result of a name would replace or remove a user's file."""
+        table = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
+        has_table = is_replaceable(self.root / (name + TABLE_SUFFIX), table)
+        if has_table or EarlierResult.read(self.root, name).digests:
+            return
+        records = DOUBTFUL_SUFFIX, RECORD_SUFFIX, DIGESTS_SUFFIX, SOURCE_SUFFIX, PRECISION_SUFFIX
+        paths = [self.root / (name + suffix) for suffix in (*DRAWN_FILE_SUFFIXES, *records)]
+        paths += (self.root / f"{name}_landmarks").glob("*_landmarks.png")
+        for path in filter(self._is_result, paths):  # an interrupted call may have left overlays
+            check_output(path, replace(CLIP, name="result", suffixes=(path.suffix,)))
 
     def earlier_formats(self, name: str, earlier: EarlierResult) -> list[str]:
         """Return the formats of an earlier result that can be written again over their files."""

@@ -10,7 +10,7 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.result_formats import FORMATS, check_formats
-from components.data.media.own_results import MASKS_SUFFIX, TABLE_SUFFIX
+from components.data.media.own_results import MASKS_SUFFIX, OVERLAY_NOTE, TABLE_SUFFIX
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks
 from registry.io.atomic import rename_with_retry
@@ -206,5 +206,5 @@ def write_overlays(
             image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
         stem = name if file == recording.path else f"{name}_landmarks/{stems[t]}"
         paths.append(folder.reserve(f"{stem}_landmarks.png"))
-        write_png(paths[-1], image)
+        write_png(paths[-1], image, note=OVERLAY_NOTE)
     return tuple(paths)

@@ -192,7 +192,7 @@ class Tracks:
         return save_cutout(open_source(self, source), self, Path(path))
 
     def save(self, path: str | os.PathLike[str], format: str | None = None) -> None:
-        """Write the tracks to one file, atomically; an existing one is replaced.
+        """Write the tracks to one file, atomically; it replaces earlier tracks, and nothing else.
 
         ``npz`` keeps everything but the masks, which ``tracks.masks.save`` writes; :meth:`load`
         says what the others lose. An NWB file holds all individuals, though some readers expect
@@ -207,7 +207,8 @@ class Tracks:
 
         Raises:
             ConfigError: the format is unknown or not told by the name, or its library is missing.
-            ValueError: the format refers to the recording, but ``source`` is unknown.
+            ValueError: the format refers to the recording, but ``source`` is unknown; the suffix
+                is that of another format; or the file exists and holds something else.
             OSError: the file cannot be written.
         """
         name = result_formats.infer_format(Path(path)) if format is None else format
@@ -217,7 +218,9 @@ class Tracks:
                 f"the format '{name}' refers to the recording, which these tracks do not name. "
                 "Save dataclasses.replace(tracks, source='clip.mp4') instead."
             )
-        result_formats.write_result(to_labels(self), name, Path(path))
+        labels = to_labels(self)
+        result_formats.check_target(Path(path), name, labels)
+        result_formats.write_result(labels, name, Path(path))
 
     @staticmethod
     def load(path: str | os.PathLike[str]) -> Tracks:

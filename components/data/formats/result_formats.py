@@ -20,6 +20,7 @@ from components.data.formats.nwb import write_nwb
 from components.data.formats.sleap import write_sleap_analysis, write_slp
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from registry.io.folders import FileKind, check_output
 
 
 def _for_text(labels: Labels) -> Labels:
@@ -38,6 +39,16 @@ FORMATS: dict[str, tuple[str, Callable[..., None]]] = {
     "sleap-h5": (".analysis.h5", write_sleap_analysis),
     "nwb": (".nwb", write_nwb),
 }
+# What tells a result of any format from labels, and from other files with its suffix.
+RESULT_MARK = b"|".join(
+    (
+        rb"\A(\xef\xbb\xbf)?file,(time,individual,|(individual,)?width,height,|[^\n]*_score\b)",
+        rb'"categories": \[\{"id": 1, "name": "object", "keypoints": [^\n]*\Z',
+        rb"\APK[\s\S]*doubtful\.npy",
+        rb"\A(scorer,|\x89HDF[\s\S]*)(DLC_)?keypoint-zoo",
+        rb"track_occupancy",
+    )
+)
 FORMATS_WITH_TIMES = frozenset({"tidy", "npz", "nwb"})
 FORMATS_WITH_SOURCE = frozenset({"slp", "sleap-h5", "nwb"})
 REQUIRED_MODULES = {
@@ -74,6 +85,17 @@ def infer_format(path: Path) -> str:
         return endings[max(fitting, key=len)]
     known = ", ".join(f"{name} ({ending})" for ending, name in endings.items())
     raise ConfigError(f"the name '{path.name}' does not tell the format. Give format: {known}.")
+
+
+def check_target(path: Path, name: str, labels: Labels) -> None:
+    """Raise ValueError unless a path suits a format, and is free or holds an earlier result."""
+    suffix = Path(f"_{FORMATS[name][0]}").suffix
+    others = (".h5", ".hdf5") if name in REQUIRED_MODULES else (".txt",) * (name != "npz")
+    # A table of points alone looks like one of labels, so only its like may replace it.
+    is_bare = labels.scores is None and not labels.sizes.any()
+    mark = RESULT_MARK + rb"|\A(file),[^\n]*_x," * is_bare
+    suffixes = tuple(dict.fromkeys((suffix, *others, "")))
+    check_output(path, FileKind("file of tracks", suffixes, mark), flag="path")
 
 
 def write_result(labels: Labels, name: str, target: Path, **options: str) -> None:

@@ -65,7 +65,7 @@ def test_a_package_predicts_what_the_official_code_does(source, tmp_path):
     out = convert(source, file, tmp_path / "package", config=config, license="cc-by-nc-4.0")
     found = load_package(out)
     check(golden, found.infer)
-    assert found.package.config["name"] == "small-model"
+    assert found.package.config["name"] == "model"
     assert 'license: "cc-by-nc-4.0"' in (out / "README.md").read_text()
     # critics, priors and optimizers stay behind
     assert not [key for key in found.state_dict() if re.match(r"image_critic|prior", key)]
@@ -80,8 +80,8 @@ def test_a_package_says_where_it_comes_from(golden, tmp_path):
                   license_text="Ask us.")  # fmt: skip
     stated = json.loads((out / "config.json").read_text())["training"]
     digest = hashlib.sha256(file.read_bytes()).hexdigest()
-    assert stated["base"] == f"converted from cpk.pth.tar (sha256 {digest})"
-    assert stated["config"] == "small-model"
+    assert stated["base"] == f"converted from sha256 {digest}"
+    assert "small" not in str(stated)
     assert (out / "LICENSE").read_text() == "Ask us."
     before = (out / "manifest.json").read_bytes()
     with pytest.raises(FileExistsError):
@@ -92,14 +92,14 @@ def test_a_package_says_where_it_comes_from(golden, tmp_path):
 
 
 @pytest.mark.slow
-def test_every_file_that_was_read_is_named(tmp_path):
+def test_every_file_that_was_read_has_its_digest(tmp_path):
     file = write_imm(Golden("imm_tensorflow"), tmp_path)
     config = write_config(tmp_path, of_imm.MODEL, 32)
     out = convert("imm", f"{file}.index", tmp_path / "package", config=config, license="mit")
     base = json.loads((out / "config.json").read_text())["training"]["base"]
     for name in ("model.ckpt-4000.index", "model.ckpt-4000.data-00000-of-00001"):
         digest = hashlib.sha256((tmp_path / name).read_bytes()).hexdigest()
-        assert f"{name} (sha256 {digest})" in base
+        assert f"sha256 {digest}" in base
 
 
 def test_the_oldest_format_without_batch_counts(official, tmp_path):

@@ -335,12 +335,12 @@ def test_an_interrupted_run_leaves_nothing(folder, command, monkeypatch):
 
     monkeypatch.setattr(module.MotionTransfer, "renderer", stops)
     before = sorted(folder.rglob("*"))
-    Path("old.mp4").write_bytes(b"old")
+    Path("old.mp4").write_bytes(b"drawn by keypoint-zoo")
     for out in ("old.mp4", "new.gif"):
         code, text = command("run", "face.png", "talk.mp4", "--out", out, "--batch-size", 2)
         assert code == 130
         assert text == f"interrupted; {out} was not written\n"
-    assert Path("old.mp4").read_bytes() == b"old"
+    assert Path("old.mp4").read_bytes() == b"drawn by keypoint-zoo"
     assert sorted(folder.rglob("*")) == sorted([*before, folder / "old.mp4"])
 
 
