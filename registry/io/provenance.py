@@ -43,6 +43,7 @@ REPLACED_FILES = (
     *("config.json", "metrics.json", "usual.json", "dashboards.json", "scalars.jsonl", "best.pth"),
     *("curve.png", "keypoints.png", "held_out.gif", "training_frames.gif", "training.png"),
     *("plan.json", "next_frame.txt", "learning_curve.png", "suspect_labels.csv"),
+    *("teacher.csv", "teacher.safetensors"),
 )
 KEPT = "{file} has the name of a file that this command may replace. Yours is kept as {copy}."
 
@@ -170,7 +171,7 @@ def keep_users_files(folder: Path) -> None:
             continue
         copy = _name_copy(file)
         with atomic_write(copy) as temporary:
-            shutil.copyfile(file, temporary)
+            shutil.copy(file, temporary)
         show(Finding("file_kept", KEPT, "note", file=file, copy=copy.name))
 
 

@@ -55,6 +55,8 @@ def select_frames(
             which its detector loses an animal, or finds two in contact, come before other frames.
         num_animals: how many every frame is known to show.
     """
+    if not count:
+        return []
     labelled = set(labelled)
     recordings: dict[str, list[int]] = {}
     repeated = data.repeated_clips()

@@ -40,6 +40,8 @@ class RegionSession(SerialSession):
             raise ValueError(f"regions are drawn on a recording. Give a video, not '{recording}'.")
         if self.file.is_dir():
             raise IsADirectoryError(f"--regions '{file}' is a folder. Give a file, as rig.yaml.")
+        if self.file.suffix.lower() not in (".yaml", ".yml", ".txt", ""):
+            raise ValueError(f"--regions '{file}' must end in .yaml, the format that it gets.")
         is_images = self._path.is_dir() or is_image(self._path)
         source = ImageRecording(self._path) if is_images else VideoRecording(self._path)
         if not (images := [frame.image for frame in source.sample(NUM_FRAMES)]):

@@ -71,11 +71,13 @@ def write_package(
 
 def replace_folder(staging: Path, dest: Path) -> None:
     """Put a complete `staging_folder` in the place of ``dest``, which a failure leaves as it is."""
-    from registry.io.atomic import rename_with_retry
+    from registry.io.atomic import copy_permissions, rename_with_retry
 
     backup = _temporary_path(dest, "old")
     try:
         if dest.exists():
+            for path in staging.rglob("*"):
+                copy_permissions(dest / path.relative_to(staging), path)
             rename_with_retry(os.rename, dest, backup)
         rename_with_retry(os.rename, staging, dest)
         _fsync_folder(dest.parent)
@@ -89,12 +91,14 @@ def staging_folder(dest: Path, *, wait: bool = True) -> Iterator[Path]:
 
     Temporary folders left by killed writers of ``dest`` are removed first.
     """
+    from registry.io.atomic import copy_permissions
     from registry.io.folders import claim_file
 
     with claim_file(dest, wait=wait) as locked:
         _clean_up(dest, locked)
         staging = _temporary_path(dest, "staging")
         staging.mkdir()
+        copy_permissions(dest, staging)
         try:
             yield staging
         finally:
@@ -165,7 +169,9 @@ def _find_unlisted_file(dest: Path) -> str | None:
     """Return a file that is not part of the package; replacing the folder would delete it."""
     listed: set[str] = set()
     with suppress(OSError, ZooError, KeyError, TypeError):
-        listed = {*read_json(dest / "manifest.json", dest.name)["files"], "manifest.json"}
+        manifest = read_json(dest / "manifest.json", dest.name)
+        if manifest["format_version"] and "config.json" in manifest["files"]:  # not another tool's
+            listed = {*manifest["files"], "manifest.json"}
     paths = (path.relative_to(dest).as_posix() for path in dest.rglob("*") if not path.is_dir())
     return next((path for path in sorted(paths) if path not in listed), None)
 

@@ -23,7 +23,7 @@ from components.visualization.images import write_png
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding
-from registry.io.folders import claim_file
+from registry.io.folders import PICTURE, claim_file
 from registry.limits import MAX_EDITED_FRAMES
 from registry.optional_methods import accepts
 from registry.runtime.progress import write_line
@@ -249,8 +249,9 @@ def edit(
     Raises:
         ValueError: there is no such landmark or layer.
     """
-    editor = Editor(ref, [image], box, crop=crop, subject=subject)
-    return write_edit(editor, image, moves, out, layer)
+    with claim_file(Path(out), PICTURE, inputs=[image]):
+        editor = Editor(ref, [image], box, crop=crop, subject=subject)
+        return write_edit(editor, image, moves, out, layer)
 
 
 def write_edit(
@@ -260,7 +261,7 @@ def write_edit(
     out: str | Path,
     layer: str,
 ) -> list[list[float]]:
-    """Do what :func:`edit` does, with an editor that has opened the image."""
+    """Do what :func:`edit` does, with an editor that has opened the image after the claim."""
     affine = editor.affines[0]
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     names = list(editor.model.keypoints["names"])
@@ -275,8 +276,7 @@ def write_edit(
         if not editor.find_shown(0)[index]:
             raise ValueError(f"--move: '{image}' does not show {names[index]}. Move another one.")
         pixels[index] += offset
-    with claim_file(Path(out), inputs=[image]):
-        drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
-        write_png(Path(out), drawn, synthetic=True)
+    drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
+    write_png(Path(out), drawn, synthetic=True)
     landmarks: list[list[float]] = pixels.tolist()
     return landmarks

@@ -15,7 +15,7 @@ from components.data.media.video import VideoReader
 from components.visualization.images import write_png
 from registry.errors import ConfigError
 from registry.findings import KeypointZooWarning, warn, with_origin
-from registry.io.folders import claim_file
+from registry.io.folders import PICTURE, claim_file
 from registry.limits import MAX_SWAPPED_PICTURES
 from registry.runtime.progress import track_progress
 from zoo.recordings.recording import is_single_image
@@ -50,8 +50,8 @@ def swap(
 
     Source: factorized fig 5; keypointgan fig 11
     """
-    _check_count(sum(_count_frames(Path(path)) for path in images))
-    with claim_file(Path(out), inputs=images):
+    with claim_file(Path(out), PICTURE, inputs=images):
+        _check_count(sum(_count_frames(Path(path)) for path in images))
         editor = Editor(ref, images, box, crop=crop, subject=subject)
         _check_count(len(editor.frames))  # a video's header may understate its length
         write_png(Path(out), _draw_grid(editor), synthetic=True)
