@@ -178,6 +178,7 @@ def test_marking_in_a_browser(data):
         press("z")
         np.testing.assert_array_equal(session.points[first], placed)
 
+        press("x")
         page.keyboard.press("n")
         page.wait_for_function(f"t === {second[1]} && countSuggestions() === 1")
         page.click("#empty")

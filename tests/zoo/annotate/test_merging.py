@@ -58,7 +58,7 @@ def test_two_tabs_label_one_frame_in_a_browser(data):
     session = AnnotationSession(data, NAMES)
 
     def click(page, keypoint, x, y):
-        page.evaluate(f"selected = {keypoint}")
+        page.evaluate(f"choosePoint({keypoint})")
         box = page.locator("canvas").bounding_box()
         with page.expect_response("**/points/*/*"):
             page.mouse.click(box["x"] + x * box["width"], box["y"] + y * box["height"])

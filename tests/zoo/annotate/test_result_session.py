@@ -248,7 +248,7 @@ def test_a_correction_reaches_every_format_and_can_be_taken_back(truth):
     correct(session, 110, [(3, 4), None], NOTHING, [(7.5, 8), "hidden"])  # the first was absent
     xy, scores = truth.xy.copy(), truth.scores.copy()
     xy[110, 0, 0], xy[110, 2] = (3, 4), [(7.5, 8), (np.nan, np.nan)]
-    scores[110, [0, 2], 0] = 1
+    scores[110, [0, 2]] = 1, np.nan
     assert contents().items() > write_true(replace(truth, xy=xy, scores=scores), formats).items()
     np.testing.assert_array_equal(Tracks.load("out/clip_landmarks.npz").xy, xy)
 

@@ -80,7 +80,7 @@ def test_corrected_points_outlast_any_new_prediction(predict, tmp_path, capsys):
     assert not list(tmp_path.glob("out/*_corrected_*"))
 
     corrections = Path("out/clip_corrections.json").read_bytes()
-    write_video("clip.mp4", [draw(poses) for poses in truth()[1:6]], 25)
+    write_video("clip.mp4", [draw(poses) for poses in truth()[4::-1]], 25)
     assert predict("clip.mp4", "--individuals", "2") == 0
     assert np.isfinite(zoo.Tracks.load(table).xy).all()
     assert Path("out/clip_replaced_1/clip_corrections.json").read_bytes() == corrections

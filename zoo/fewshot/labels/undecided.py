@@ -63,10 +63,15 @@ def write_undecided(data: FrameStore, undecided: Mapping[FrameId, Sequence[set[s
     write_json(file, {name: v[0] if len(v) == 1 else v for name, v in lists.items()}, indent=None)
 
 
-def find_undecided_names(data: FrameStore) -> dict[str, int]:
-    """Return the keypoints that are undecided in some labelled frames, and in how many."""
+def find_undecided_names(data: FrameStore, labels: str | Path | None = None) -> dict[str, int]:
+    """Return the keypoints that are undecided in some labelled frames, and in how many.
+
+    ``labels`` is the file from which the set has its labels, if there is one.
+    """
     counts: dict[str, int] = {}
-    for frame, animals in read_undecided(data).items():
+    for frame, animals in (
+        read_undecided(data) | read_listed_undecided(data, labels or "")
+    ).items():
         xy, listed = data.instances(*frame), set[str]().union(*animals)
         for j, name in enumerate(data.keypoint_names):
             if name in listed and np.isnan(xy[:, j]).any():

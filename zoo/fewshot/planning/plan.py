@@ -16,13 +16,12 @@ from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.framing import unwrap_node
 from registry.image_size import require_square
-from registry.runtime.progress import track_progress, write_line
+from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
 from zoo.fewshot.detection.decision import TrainedDetector
 from zoo.fewshot.evaluation import cross_validation as cv
 from zoo.fewshot.labels.empty_frames import read_empty
 from zoo.fewshot.labels.label_table import FrameId, locate_frames, single_poses, write_labels
-from zoo.fewshot.labels.unchecked import read_unchecked
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
@@ -71,6 +70,7 @@ class Runs:
         schedule: its stages.
         head_cfg: resolved config of the head on pretrained features; None to do without.
         detector: the detector that the model gets, if any.
+        undecided: the keypoints whose empty labels may not be hidden.
     """
 
     store: FrameStore
@@ -82,6 +82,7 @@ class Runs:
     schedule: Schedule
     head_cfg: dict[str, Any] | None
     detector: TrainedDetector | None = None
+    undecided: Collection[str] = ()
     _images: dict[FrameId, Array] = field(default_factory=dict)
 
     def __getstate__(self) -> dict[str, Any]:
@@ -161,15 +162,18 @@ def make_plan(
     detector: TrainedDetector | None = None,
     known: Collection[str] = (),
     is_tested: bool = True,
+    undecided: Collection[str] = (),
 ) -> Runs:
     """Divide the labels, and write those of each tested run into ``out``.
 
-    ``known`` names frames that must not be held out. Without ``is_tested``, none are.
+    ``known`` names frames that must not be held out. Without ``is_tested``, none are. An empty
+    label of an ``undecided`` keypoint may not be hidden, so none of these is learned as hidden.
     """
     base, head_cfg = recipe.configs[PIXELS], recipe.configs[FEATURES] if has_backbone else None
-    shares = _checked_share(labelled)
-    if (hidden := base["losses"].get("hidden")) and "probabilities" not in hidden:
-        base = load_config(base, {"losses.hidden.probabilities": shares})
+    is_decided = [float(name not in undecided) for name in labelled.keypoint_names]
+    base = _weigh_hidden(base, is_decided)
+    if head_cfg and undecided:
+        head_cfg = _weigh_hidden(head_cfg, is_decided)
     if detector is not None and not detector.single:
         added = recipe.cfg["neighbour_transforms"]
         base = _insert_transforms(base, "data", "transforms", added)
@@ -202,27 +206,20 @@ def make_plan(
     if not schedule.split:
         cfg = load_config(base, {"data.fit": None, "data.test": None})
         runs.append(Run(cfg, folder / FINAL_RUN, points, points.select([])))
-    return Runs(store, points, runs, folds, by_recording, recipe, schedule, head_cfg, detector)
+    return Runs(
+        store, points, runs, folds, by_recording, recipe, schedule, head_cfg, detector, undecided
+    )
 
 
 def _recordings(store: FrameStore, frames: Iterable[FrameId]) -> list[str]:
     return [store.file(clip) or store.name(clip) for clip, _ in frames]
 
 
-def _checked_share(store: FrameStore) -> list[float]:
-    """Return for each keypoint which share of its empty labels a person has seen to be hidden."""
-    points, shares = single_poses(store), []
-    unchecked = read_unchecked(store, points.row_places)
-    for k, name in enumerate(store.keypoint_names):
-        lacking = points.select(np.isnan(points.xy[:, k, 0])).row_places
-        checked = [name not in unchecked[frame] for frame in lacking]
-        shares.append(round(float(np.mean(checked)), 3) if checked else 1.0)
-        if not all(checked):
-            write_line(
-                f"{checked.count(False)} labelled frames lack the new point {name}; it is learned "
-                "better if you place it there with keypoint-zoo annotate"
-            )
-    return shares
+def _weigh_hidden(cfg: dict[str, Any], probabilities: list[float]) -> dict[str, Any]:
+    """Say for each keypoint whether an empty label is hidden, unless the user's config does."""
+    if (hidden := cfg["losses"].get("hidden")) and "probabilities" not in hidden:
+        return load_config(cfg, {"losses.hidden.probabilities": probabilities})
+    return cfg
 
 
 def _insert_transforms(
