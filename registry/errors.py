@@ -22,6 +22,29 @@ class OptionError(ConfigError):
     """A value that the user has typed is wrong. The text names it, so it needs no config path."""
 
 
+class MissingWeightsError(ConfigError):
+    """Pretrained weights cannot be downloaded, or their file does not exist.
+
+    It ends a command, and never selects another method. A second argument says how to do without
+    them; :func:`advise_on_missing_weights` replaces it.
+    """
+
+    def __str__(self) -> str:
+        return " ".join(self.args)
+
+
+@contextmanager
+def advise_on_missing_weights(advice: str) -> Iterator[None]:
+    """Let a block's `MissingWeightsError`, also from within a component, end with this advice."""
+    try:
+        yield
+    except ConfigError as error:
+        cause = error if isinstance(error, MissingWeightsError) else error.__cause__
+        if not isinstance(cause, MissingWeightsError):
+            raise
+        raise MissingWeightsError(cause.args[0], advice) from cause
+
+
 class RunError(RuntimeError):
     """A run with a valid config failed: memory ran out, a GPU failed, a process died or hangs."""
 

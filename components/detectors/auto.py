@@ -9,14 +9,12 @@ import cv2
 import numpy as np
 
 from components.data.motion.background import median_image
-from components.data.motion.crop_notes import without_features_hint
 from components.data.motion.foreground import MIN_CONTRAST, color_difference, edge_strength
 from components.data.subjects.find import MOTION_FINDER, finder_name
 from components.data.subjects.footage import Footage
 from components.data.subjects.network_use import announce_network
 from components.detectors.features import Features
 from components.detectors.motion import NOTHING_MOVES, Motion
-from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
@@ -37,8 +35,8 @@ class Auto:
     """Chooses between two finders, by what the camera does.
 
     The second one takes over if the camera moves, after a cut, for photographs, if the user
-    points, and if the first finds nothing that moves or is in doubt. If its weights cannot be
-    downloaded, the first one serves, with a warning. It also serves frames of under 100 pixels.
+    points, and if the first finds nothing that moves or is in doubt. The first one also serves
+    frames of under 100 pixels.
 
     Args:
         static: for a static camera; ``detectors/motion`` by default.
@@ -58,14 +56,13 @@ class Auto:
         self.static: Any = static or Motion()
         self.moving: Any = moving or Features()
         self.candidates = self.moving, self.static
-        self._download_error: ConfigError | None = None
 
     def find(self, footage: Footage) -> Subjects:
         """Return the subjects of the finder that suits the recording.
 
         Raises:
-            ConfigError: the user has pointed, and the weights cannot be downloaded.
-            ValueError: the same for images of different sizes.
+            ConfigError: the finder that suits it has weights, which cannot be downloaded.
+            ValueError: the user has pointed, and the images have different sizes.
         """
         return self.improve(self.find_static(footage), footage)
 
@@ -83,23 +80,7 @@ class Auto:
             codes = [note.code for note in first.notes if isinstance(note, Finding)]
             if not first.doubt and (NOTHING_MOVES.code not in codes or _is_blank(footage)):
                 return first
-        try:
-            if self._download_error is not None:  # each attempt may wait for a timeout
-                raise self._download_error
-            second = _ask(self.moving, footage)
-        except ConfigError as error:
-            from registry.io.downloads import MissingWeightsError  # this imports torch
-
-            if footage.prompt is not None or not isinstance(error, MissingWeightsError):
-                raise
-            self._download_error = error
-            first = first or _ask(self.static, footage)
-            message = (
-                "{finder} would find the subject better, but its weights cannot be downloaded. "
-                "Connect once, and repeat this with another --out."
-            )
-            warning = Finding("finder_unavailable", message, finder=finder_name(self.moving))
-            return replace(first, notes=[warning, *map(without_features_hint, first.notes)])
+        second = _ask(self.moving, footage)
         # the answer for a static camera stands, unless the other is clear
         return first if first is not None and (second.doubt or not second.tracks) else second
 

@@ -63,8 +63,8 @@ class Student(Tracked):
     One subject is thus kept across cuts and absences. MobileNetV4 is downloaded once (15 MB).
 
     It leaves to ``detectors/tracked`` a short recording, photographs, and what that leaves to
-    ``detectors/motion``. With a note, it also does so for several subjects, without the weights,
-    and if the student cannot follow.
+    ``detectors/motion``. With a note, it also does so for several subjects, and if the student
+    cannot follow.
 
     Args:
         detector, segmenter, classes, interval, max_interval, input_size: as in
@@ -121,12 +121,8 @@ class Student(Tracked):
         is_short = footage.num_frames <= self.min_seconds * footage.fps
         if is_short or footage.camera.takes_photographs:
             return super()._follow(footage, survey, static)
-        from registry.io.downloads import MissingWeightsError  # this imports torch
-
         try:
             return self._follow_with_student(footage, survey)
-        except MissingWeightsError:
-            reason = "the student's weights are not cached and cannot be downloaded"
         except _CannotFollow as error:
             reason = str(error)
         note = Finding("student_unavailable", FALLBACK, "note", reason=reason)

@@ -12,7 +12,7 @@ import numpy as np
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, follow_boxes
 from components.data.subjects.choice_checks import describe_unclear_choice
-from components.data.subjects.find import BOX_HINT, POINTING_HINT, find_selected, select_tracks
+from components.data.subjects.find import BOX_HINT, POINTING_HINT, select_tracks
 from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import MAX_DENSE_KEYFRAMES, Keyframe, read_keyframes
@@ -28,10 +28,9 @@ from components.data.subjects.tracks import (
 )
 from components.detectors.auto import Auto, is_tiny
 from components.detectors.sam2 import SAM2_TINY, check_input_size
-from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.roles import DETECTORS
-from registry.runtime.progress import progress_bar, write_line
+from registry.runtime.progress import progress_bar
 from registry.subjects import UNKNOWN, Box, Candidate, Subjects, SubjectTrack
 
 DETR = "hf:facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
@@ -43,10 +42,6 @@ LARGE_LENGTH = 0.7  # above it, a subject hides its own background
 MAX_TRACKS_PER_SECOND = 2  # more may be fragments of one body, such as a speaker's hands
 LENGTH_PERCENTILE = 90
 MAX_LISTED_SHOTS = 3
-OFFLINE = (
-    "DETR and SAM 2 would find the subject better, but their weights were not cached and the Hub "
-    "was out of reach, so auto was used. Connect once, and repeat this with another --out."
-)
 
 
 @DETECTORS.register_module("detectors/tracked")
@@ -57,7 +52,7 @@ class Tracked:
     number, class or place. A whole subject goes before one that the frame's border cuts.
     Where DETR knows none, the cues of ``detectors/features`` point at one. The networks run on
     keyframes, and optical flow carries the masks between them. Both have learned from labels, and
-    are downloaded once (167 and 156 MB, Apache-2.0). Without them, ``detectors/auto`` serves.
+    are downloaded once (167 and 156 MB, Apache-2.0).
 
     A static camera keeps the answer of ``detectors/motion`` if its picture is monochrome, if the
     subjects are small, or if DETR does not know them, as with mice and flies. It does not if the
@@ -102,15 +97,13 @@ class Tracked:
         self.input_size = check_input_size(input_size)
         self._label_free: Any = Auto()
         self.candidates = self._label_free.candidates
-        self._has_cues = True
         self._segmenters: dict[bool, Any] = {}
 
     def find(self, footage: Footage) -> Subjects:
         """Return the selected subjects, with a track for each shot and each time in view.
 
         Raises:
-            ConfigError: weights that the user has chosen, or that a prompt or a class needs, are
-                unavailable.
+            ConfigError: the recording needs a network whose weights are unavailable.
             ValueError: no subject has the chosen number or class.
         """
         selection = footage.selection
@@ -118,21 +111,8 @@ class Tracked:
         if static and _needs_no_network(static, footage) and not _list_learned(footage):
             return self._find_without_labels(footage, static)
         announce_network()
-        if selection.labels and not self._has_weights:
-            raise ConfigError(
-                "a class needs DETR and SAM 2, which are not cached and cannot be downloaded. "
-                "Connect once, or leave out --subject."
-            )
-        if not self._has_weights:
-            try:
-                found = self._find_without_labels(footage, static)
-            except ConfigError as error:
-                raise ConfigError(
-                    "a point or a box needs SAM 2 or DINOv2, which are not cached and cannot be "
-                    "downloaded. Connect once, or leave out --subject."
-                ) from error
-            return replace(found, notes=[Finding("finder_unavailable", OFFLINE), *found.notes])
-        survey = Survey(self._detector, self._suggest, partial(self._measure_stability, footage))
+        suggest = self._label_free.moving.suggest
+        survey = Survey(self._detector, suggest, partial(self._measure_stability, footage))
         if static and self._keeps_static(static, footage, survey):
             return self._find_without_labels(footage, static)
         return self._follow(footage, survey, static)
@@ -169,41 +149,11 @@ class Tracked:
         # Over a plain floor, a panning camera looks static, and motion then has no answer to lose.
         return not survey.knows_subject(sample, share=0)
 
-    def _find_without_labels(self, footage: Footage, static: Subjects | None) -> Subjects:
-        if static is None:
-            return find_selected(self._label_free, footage)
+    def _find_without_labels(self, footage: Footage, static: Subjects) -> Subjects:
         return select_tracks(self._label_free.improve(static, footage), footage)
 
     def _measure_stability(self, footage: Footage, keyframe: Keyframe, box: Box) -> float:
         return measure_stability(self._get_segmenter(footage), keyframe, box)
-
-    def _suggest(self, keyframes: Sequence[Keyframe], prompt: Any) -> Any:
-        """Return the rough masks of the label-free cues; none if DINOv2 cannot be downloaded."""
-        from registry.io.downloads import MissingWeightsError
-
-        try:
-            if self._has_cues:
-                return self._label_free.moving.suggest(keyframes, prompt)
-        except MissingWeightsError as error:
-            self._has_cues = False  # each attempt may wait for a timeout
-            message = "only people and common animals can be found: {error}"
-            write_line(Finding("finder_unavailable", message, error=error))
-        return [None] * len(keyframes)
-
-    @cached_property
-    def _has_weights(self) -> bool:
-        # these import torch, which a recording of a laboratory does not need
-        from components.layers.pretrained.transformers_files import fetch_model
-        from registry.io.downloads import MissingWeightsError
-
-        try:
-            fetch_model(self.detector, "DETR")
-            fetch_model(self.segmenter, "SAM 2")
-        except MissingWeightsError:
-            if (self.detector, self.segmenter) != (DETR, SAM2_TINY):
-                raise
-            return False
-        return True
 
     @cached_property
     def _detector(self) -> Any:

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from components.metrics._base import ImageScore, scale_offsets
 from components.ops.backend.float64 import to_float64
 from components.ops.stats.aggregate import summarize
-from registry.contract import Batch, Landmarks, Outputs, as_encoding
+from registry.contract import Landmarks, as_encoding
 from registry.errors import ConfigError
 from registry.findings import Finding, show
 from registry.io.checkpoint import load, load_submodule
@@ -82,17 +82,6 @@ class KeypointDistance(ImageScore):
             detector = pkgutil.resolve_name(JUDGE_CLASS)(judge)
         self.detector: Any = detector or _TrainedDetector(modules, str(weights))
 
-    def update(self, outputs: Outputs, batch: Batch) -> None:
-        """Add a batch. If a judge's backbone cannot be downloaded, warn, and find no point."""
-        try:
-            super().update(outputs, batch)
-        except OSError as error:
-            if self._judge is None:
-                raise
-            show(Finding("no_judge", "AKD is not scored: {error}", error=str(error)))
-            self.detector = _find_nothing
-            super().update(outputs, batch)
-
     @torch.no_grad()
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
         """Return coordinate difference, distance and missing rate of each image (B, 3)."""
@@ -127,7 +116,7 @@ class KeypointDistance(ImageScore):
                 "metrics/keypoint_distance: the detector finds no point in any true frame; "
                 "evaluate on images it was trained for, or use another detector."
             )
-        if not has_target.any() and self.detector is not _find_nothing:  # the run keeps its L1
+        if not has_target.any():  # the run keeps its L1
             show(Finding("judge_finds_nothing", NOTHING_FOUND, judge=self._judge))
         row: dict[str, Any] = {"value": math.nan, "interval": [math.nan] * 2, "n": 0, "extra": {}}
         if compared.any():
@@ -140,10 +129,6 @@ class KeypointDistance(ImageScore):
         }
         unit = self.unit if self._judge is None else f"{self.unit}, judged by {self._judge}"
         return {"metric": self.metric, "unit": unit, **row}
-
-
-def _find_nothing(maps: Tensor) -> Landmarks:
-    return Landmarks(xy=maps.new_zeros(len(maps), 1, 2), score=maps.new_zeros(len(maps), 1))
 
 
 class _TrainedDetector(nn.Module):

@@ -14,19 +14,16 @@ from typing import Any, TypeVar
 import torch
 from torch import Tensor
 
-from registry.errors import ConfigError, format_error
+from registry.errors import MissingWeightsError as MissingWeightsError
+from registry.errors import format_error
 from registry.io.external_weights import read_weights
+from registry.io.hub_models import download_command
 from registry.legacy_weights import is_legacy_file
 from registry.runtime.progress import write_line
 
 T = TypeVar("T")
 
 STALL_SECONDS = 20.0  # without a received byte; then a host counts as unreachable
-CONFIG_ADVICE = "A config also takes the file as weights=."
-
-
-class MissingWeightsError(ConfigError):
-    """Pretrained weights cannot be downloaded, or their file does not exist."""
 
 
 def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] = lambda: 0) -> T:
@@ -87,11 +84,11 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
         raise
     except Exception as error:  # of the client's HTTP library, its offline mode, or the disk
         reason = textwrap.shorten(format_error(error), 200, placeholder=" [...]").rstrip(".")
-        command = f"hf download {repo_id} {filename}{f' --revision {revision}' if revision else ''}"
+        command = download_command(repo_id, revision, filename)
         raise MissingWeightsError(
             f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
-            f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here. "
-            f"{CONFIG_ADVICE}"
+            f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here.",
+            "A config also takes the file as weights=.",
         ) from error
 
 

@@ -11,7 +11,7 @@ import os
 import platform
 import re
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from importlib import metadata
@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from registry.errors import as_library_error, format_error
+from registry.io.hub_models import COMMITS, WEIGHTS_FILE, download_command
 from zoo.package.backbones import file_sha256
 from zoo.package.schema import LIBRARY_VERSION
 
@@ -30,16 +31,21 @@ Outcome = tuple[Status, str]
 
 DISTRIBUTIONS = (
     *("torch", "torchvision", "triton", "timm", "mmengine", "numpy", "av", "huggingface-hub"),
-    *("transformers", "opencv-python", "opencv-python-headless", "onnxruntime"),
+    "transformers",
 )
-CONFIG, MODEL = "keypointgan_puppets", "keypointgan-puppets"  # they need no download
-# what the shipped configs and `fit` download from the Hub: repository -> revision
-BACKBONES = {
-    "facebook/dinov2-small": "ed25f3a31f01632728cabb09d1542f84ab7b0056",
-    "timm/mobilenetv4_conv_small.e2400_r224_in1k": "331fb803779522b685cf942e15f914fb6741c1eb",
-    "timm/resnet18.a1_in1k": None,
+# The builds of each library install the same files, so that the last one overwrites the others.
+# The first is the one that dependencies bring; the later a build stands, the more it adds.
+BUILDS = {
+    "OpenCV": (
+        *("opencv-python", "opencv-python-headless"),
+        *("opencv-contrib-python", "opencv-contrib-python-headless"),
+    ),
+    "ONNX Runtime": (
+        *("onnxruntime", "onnxruntime-openvino", "onnxruntime-directml", "onnxruntime-qnn"),
+        *("onnxruntime-migraphx", "onnxruntime-rocm", "onnxruntime-gpu"),
+    ),
 }
-BACKBONE_FILE = "model.safetensors"
+CONFIG, MODEL = "keypointgan_puppets", "keypointgan-puppets"  # they need no download
 # From the CPU's results. Rounding switches some ReLUs, so gradients differ far more than losses.
 MAX_LOSS_DIFFERENCE, MAX_GRADIENT_DIFFERENCE, MAX_PIXELS = 0.001, 0.05, 0.25
 MAX_GREY_LEVELS = 8  # that H.264 may change a flat colour by
@@ -69,12 +75,13 @@ def check_machine(device: str | None = None) -> Iterator[Check]:
     checks: dict[str, Callable[[], Outcome]] = {
         "system": _describe_system,
         "packages": _list_packages,
+        **{library: partial(_check_builds, library) for library in BUILDS},
         "device": partial(_check_device, device),
         "training": partial(_check_training, device),
         "prediction": partial(_check_prediction, device),
         "video": _check_video,
         "Hub": _check_hub,
-        **{repo_id: partial(_check_backbone, repo_id) for repo_id in BACKBONES},
+        **{repo_id: partial(_check_backbone, repo_id) for repo_id in COMMITS},
     }
     for name, check in checks.items():
         try:
@@ -109,12 +116,30 @@ def _describe_system() -> Outcome:
     return "ok", f"keypoint-zoo {LIBRARY_VERSION}, {python}, {platform.platform()}"
 
 
-def _list_packages() -> Outcome:
-    versions = []
-    for name in DISTRIBUTIONS:
+def _find_versions(names: Iterable[str]) -> dict[str, str]:
+    versions = {}
+    for name in names:
         with contextlib.suppress(metadata.PackageNotFoundError):
-            versions.append(f"{name} {metadata.version(name)}")
-    return "ok", ", ".join(versions)
+            versions[name] = metadata.version(name)
+    return versions
+
+
+def _list_packages(names: Iterable[str] = DISTRIBUTIONS) -> Outcome:
+    return "ok", ", ".join(map(" ".join, _find_versions(names).items())) or "not installed"
+
+
+def _check_builds(library: str) -> Outcome:
+    """Report builds that overwrite each other, with the line that restores the user's own."""
+    versions = _find_versions(BUILDS[library])
+    status, listed = _list_packages(versions)
+    if len(versions) < 2:
+        return status, listed
+    *_, own = versions
+    # Uninstalling the others instead would delete the shared files, and fail `pip check`.
+    return "note", (
+        f"{listed} share their files, so the one that was installed last is in use. To restore "
+        f"{own}, run `pip install --force-reinstall --no-deps {own}=={versions[own]}`"
+    )
 
 
 def _check_device(name: str | None) -> Outcome:
@@ -256,8 +281,8 @@ def _check_hub() -> Outcome:
 
     if constants.HF_HUB_OFFLINE:
         return "note", "not asked, because HF_HUB_OFFLINE is set"
-    repo_id, revision = next(iter(BACKBONES.items()))
-    url = hub.hf_hub_url(repo_id, BACKBONE_FILE, revision=revision)
+    repo_id, revision = next(iter(COMMITS.items()))
+    url = hub.hf_hub_url(repo_id, WEIGHTS_FILE, revision=revision)
     token = "a token is set" if hub.get_token() else "no token is set"
     try:
         call_with_timeout(lambda: hub.get_hf_file_metadata(url))
@@ -272,10 +297,11 @@ def _check_backbone(repo_id: str) -> Outcome:
 
     from zoo.hub import cache
 
-    revision = BACKBONES[repo_id]
-    file = cache.find_file(repo_id, revision, BACKBONE_FILE, None)
+    revision = COMMITS[repo_id]
+    file = cache.find_file(repo_id, revision, WEIGHTS_FILE, None)
     if file is None:
-        return "note", f"not in {cache.cache_root()}; it is downloaded when first needed"
+        when = f"when first needed, or by `{download_command(repo_id, revision)}`"
+        return "note", f"not in {cache.cache_root()}; it is downloaded {when}"
     # the client names a file by its sha256, except on systems without symbolic links
     blob = file.resolve()
     is_intact = not re.fullmatch("[0-9a-f]{64}", blob.name) or file_sha256(blob) == blob.name

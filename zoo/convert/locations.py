@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 from zipfile import ZipFile
 
 from registry.errors import ConfigError
-from registry.io.downloads import CONFIG_ADVICE, MissingWeightsError, hub_file
+from registry.io.downloads import MissingWeightsError, hub_file
 from zoo.convert.download import MAX_BYTES, ZIP_ERRORS, download, is_url, public_url
 from zoo.errors import DownloadError
 
@@ -73,7 +73,7 @@ def _fetch(location: str, folder: Path) -> Path:
     try:
         return hub_file(match["repo"], match["revision"], match["file"])
     except MissingWeightsError as error:
-        raise DownloadError(str(error).removesuffix(CONFIG_ADVICE).strip()) from error
+        raise DownloadError(error.args[0]) from error
 
 
 def _extract(file: Path, member: str, folder: Path) -> Path:

@@ -15,7 +15,7 @@ from components.data.landmark_cache import fingerprint
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.build import build
 from registry.data.loader import evenly_spaced
-from registry.errors import ConfigError
+from registry.errors import ConfigError, advise_on_missing_weights
 from registry.io import checkpoint, provenance
 from registry.io.atomic import write_json
 from registry.io.downloads import MissingWeightsError
@@ -37,13 +37,25 @@ from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.labels.label_table import LABELS_FILE, digest_labels
 from zoo.fewshot.planning.schedule import PLAN_FILE
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
-from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, STUDENT_TYPE, Recipe, load_recipe
+from zoo.fewshot.recipe import (
+    DEFAULT_RECIPE,
+    DETECTOR,
+    FEATURES,
+    PIXELS,
+    STUDENT_TYPE,
+    Recipe,
+    load_recipe,
+)
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 BOTTLENECKS_KEY = "compares_bottlenecks"
 STUDENT_KEY = "is_student"
+WITHOUT_DOWNLOAD = (
+    "Training from scratch needs no download, but is worse on photographs and on other recordings: "
+    f"--config {DEFAULT_RECIPE} --cfg-options model.{FEATURES}=None"
+)
 # Files in the folder of the trials which show that a part's training is beyond change.
 FINISHED = {
     PIXELS: (f"*/{PSEUDO_LABELS_FILE}",),
@@ -94,11 +106,11 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
 
     Returns:
         Whether the head on pretrained features is trained. It is not if the recipe lacks it, or if
-        the default backbone could not be loaded when the folder began.
+        the folder began without it.
 
     Raises:
-        ConfigError: an input or a part that is already trained would differ, or a backbone that
-            the user has asked for cannot be loaded.
+        ConfigError: an input or a part that is already trained would differ, or a backbone
+            cannot be loaded.
     """
     has_init = initial is not None
     inputs = {
@@ -142,13 +154,14 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     if stored is not None and FEATURES in finished:
         has_backbone = stored["backbone"] is not None
     else:
-        has_backbone = backbone is not None and _can_load_backbone(recipe)
+        has_backbone = backbone is not None
+        if has_backbone:
+            _build_head(recipe)
+    if recipe.is_student and not has_begun(out):
+        build_pretrained(recipe.model[PIXELS])
     if backbone is not None and not has_backbone:
         settings["backbone"] = None
-        write_line(
-            "training from scratch, which is worse on photographs and on other recordings. Once "
-            "DINOv2 can be downloaded, fit into another --out."
-        )
+        write_line(f"'{out}' began without a backbone. To train with one, give another --out.")
     provenance.write_record(out, "fit", inputs)
     write_json(file, settings)
     return has_backbone
@@ -161,10 +174,7 @@ def settle_precision(out: Path, recipe: Recipe, store: FrameStore) -> str:
     has_backbone = (recipe.model.get(FEATURES) or {}).get("backbone") is not None
     if begun is not None or not has_backbone:
         return select_precision(device, begun)
-    try:
-        encoder = build_feature_encoder(recipe.configs[FEATURES])
-    except ConfigError:  # `begin` reports it, or goes on without a backbone
-        return select_precision(device)
+    encoder = _build_head(recipe)
 
     def sample(count: int) -> list[Tensor]:
         lengths = enumerate(store.lengths.tolist())
@@ -186,6 +196,17 @@ def compares_bottlenecks(out: Path) -> bool:
 def trains_student(out: Path) -> bool:
     """Return whether a folder was begun with the recipe of a student."""
     return bool(_read(out).get(STUDENT_KEY))
+
+
+def build_pretrained(node: Mapping[str, Any], advice: str = WITHOUT_DOWNLOAD) -> Any:
+    """Return an encoder with its pretrained weights.
+
+    Raises:
+        MissingWeightsError: they are unavailable; its message ends with ``advice``.
+    """
+    with advise_on_missing_weights(advice), torch.random.fork_rng(devices=[]):
+        torch.manual_seed(0)
+        return build(node, "model.encoder", "encoders")
 
 
 def try_to_build(node: Mapping[str, Any]) -> tuple[Any, MissingWeightsError | None]:
@@ -236,8 +257,8 @@ def _find_difference(
 ) -> str | None:
     """Name the first setting of a finished part that has changed; a folder may not record all."""
     stored = {**settings, **stored}
-    was_offline = stored["backbone"] is None and FEATURES not in recipe.required
-    if FEATURES in finished and stored["backbone"] != settings["backbone"] and not was_offline:
+    stays_without = stored["backbone"] is None and FEATURES not in recipe.required
+    if FEATURES in finished and stored["backbone"] != settings["backbone"] and not stays_without:
         return f"model.{FEATURES}.backbone"
     if DETECTOR in finished and stored["detector"] != settings["detector"]:
         return f"model.{DETECTOR}"
@@ -251,12 +272,6 @@ def _find_difference(
     return None
 
 
-def _can_load_backbone(recipe: Recipe) -> bool:
-    try:
-        build_feature_encoder(recipe.configs[FEATURES])
-    except ConfigError as error:
-        if FEATURES in recipe.required or not isinstance(error.__cause__, MissingWeightsError):
-            raise
-        write_line(f"no pretrained features: {error.__cause__}")
-        return False
-    return True
+def _build_head(recipe: Recipe) -> Any:
+    with advise_on_missing_weights(WITHOUT_DOWNLOAD):
+        return build_feature_encoder(recipe.configs[FEATURES])

@@ -11,6 +11,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 
+from registry.io.hub_models import download_command
 from registry.io.hub_retries import with_reconnects, with_retries
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, NotCachedError, ZooError
@@ -53,19 +54,21 @@ def _fetch(reference: BackboneReference, name: str, access: Access) -> Path:
                 "once with a connection, which fetches the file again."
             )
         log.warning("%s is damaged or another file: %s.", cached, problem)
+    command = download_command(reference.repo_id, reference.revision, reference.filename)
+    advice = f"On a connected machine run `{command}` and copy the Hub cache here"
     if offline:
         reason = "HF_HUB_OFFLINE=1" if constants.HF_HUB_OFFLINE else "offline=True"
         raise NotCachedError(
-            f"{needs}, which is not in the cache {root}, and offline mode is on ({reason}). On a "
-            "connected machine run `keypoint-zoo pull` on the package and copy the Hub cache "
-            "here, or load it there and zoo.save it with embed_backbone=True."
+            f"{needs}, which is not in the cache {root}, and offline mode is on ({reason}). "
+            f"{advice}, or load the model there and zoo.save it with embed_backbone=True."
         )
     try:
         file = _download(reference, access, needs, force=cached is not None)
     except IntegrityError:
         raise
     except ZooError as error:
-        raise type(error)(f"{needs}, which cannot be downloaded: {error}") from error.__cause__
+        message = f"{needs}, which cannot be downloaded: {error} {advice}."
+        raise type(error)(message) from error.__cause__
     if problem := _find_problem(file, reference):
         raise IntegrityError(
             f"{needs}, but the downloaded file is damaged or another one: {problem}. If this "

@@ -17,9 +17,8 @@ from components.data.store.database import open_database
 from components.data.store.reader import STORE_FILE, FrameStore
 from components.data.store.repeat import digest_recording
 from components.data.store.replaced import keep_recordings, list_finished
-from components.data.subjects.find import LABEL_FREE_FINDER, TRACKED_FINDER, finder_config
+from components.data.subjects.find import LABEL_FREE_FINDER, finder_config
 from components.readers.video import Video
-from registry.findings import Finding
 from registry.io.atomic import atomic_write
 from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
@@ -104,10 +103,6 @@ def crop_recording(
                 write_line(note)
     else:  # the reader names what it skips only while it is read
         report_skipped(path.absolute(), read)  # as the reader has got it
-        names = ", ".join(store.finders)
-        if options.get("finder", {}).get("type") == TRACKED_FINDER and TRACKED_FINDER not in names:
-            message = "'{folder}' has crops by {finder}. If it was made offline, delete it."
-            write_line(Finding("other_finder", message, "note", folder=folder, finder=names))
     errors = dict(reader.left_out.errors)
     cropped = set(map(store.file, range(len(store.lengths))))
     for file in (str(clip.source.absolute()) for clip in reader.recordings):

@@ -26,12 +26,10 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.findings import Finding, format_line
-from registry.io.downloads import MissingWeightsError
 from registry.runtime.allocator import peak_memory
 from registry.runtime.progress import write_line
 from registry.training.job import Job
 from registry.training.trial.dry_run import dry_run
-from registry.training.trial.preflight import config_to_start
 from zoo.errors import ZooError
 from zoo.models.installed.installer import UNKNOWN_LICENSE
 from zoo.models.publishing.package_run import package_run
@@ -41,7 +39,6 @@ ITERATIONS, LOG_EVERY, PANELS_EVERY = 200, 5, 50
 FRAMES_PER_CLIP = 40
 SCORED_CLIPS = {"fit": 12, "test": 4}
 SCORED_FRAMES_PER_CLIP = 8
-HUB_VGG16 = {"backbone": "vgg16", "weights": "hf:timm/vgg16.tv_in1k"}
 # Joints of datasets, and the nearest ones of a figure, whatever their side.
 STAND_INS = {"thorax": "spine", "head_center": "skull", "ball": "toes", "hand": "wrist"}
 STAND_INS |= {"thumb": "fingers", "little": "wrist", "little_tip": "fingers", "head": "skull"}
@@ -106,9 +103,6 @@ def rehearsal_config(
     short["train"] |= {"iterations": min(cfg["train"]["iterations"], iterations)}
     short["train"] |= {"log_every": LOG_EVERY, "measure_images": False}
     short["train"] |= dict.fromkeys(("panels_every", "checkpoint_every"), PANELS_EVERY)
-    for name, loss in short.get("losses", {}).items():
-        if loss["type"] == "losses/perceptual" and loss["weights"] == "torchvision":
-            loss |= _replace_missing_vgg(loss, f"losses.{name}")
     for name, origin in cfg.get("origins", {}).items():
         short["origins"][name] = rehearsal_config({**origin, "evaluate": {}}, clips, iterations)
     return load_config(short)
@@ -119,11 +113,11 @@ def drop_impossible_scoring(cfg: dict[str, Any]) -> dict[str, Any]:
     if "evaluate" not in cfg or get_inferences(cfg, "failure"):  # the run explains a misfit
         return cfg
     try:
-        dry_run(config_to_start(cfg))
+        dry_run(cfg)
     except ConfigError as error:
         unscored = {key: value for key, value in cfg.items() if key != "evaluate"}
         with suppress(ConfigError):  # the run itself explains a fault that lies elsewhere
-            dry_run(config_to_start(unscored))
+            dry_run(unscored)
             message = "generated figures cannot be scored by this config: {error}"
             write_line(Finding("rehearsal_unscored", message, error=str(error)))
             return unscored
@@ -205,21 +199,6 @@ def _figure_joints(names: Sequence[str]) -> list[str]:
         return "pelvis" if name == "hip" else side + STAND_INS.get(part, part)
 
     return [joint(name) for name in names]
-
-
-def _replace_missing_vgg(loss: Mapping[str, Any], path: str) -> Mapping[str, str]:
-    """Return the arguments for the Hub's VGG-16, and say so, if torchvision's is missing."""
-    try:
-        build(loss, path, "losses")
-    except ConfigError as error:
-        if not isinstance(error.__cause__, MissingWeightsError):
-            raise
-        write_line(
-            f"{path}: torchvision's VGG cannot be downloaded, so this rehearsal takes VGG-16 from "
-            "the Hugging Face Hub. Its steps are a little faster than with VGG-19."
-        )
-        return HUB_VGG16
-    return {}
 
 
 def describe_scoring_memory(job: Job, cfg: Mapping[str, Any]) -> str:

@@ -33,7 +33,6 @@ from registry.runtime.progress import write_line, write_status
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
 from registry.training.trial.dry_run import dry_run
-from registry.training.trial.preflight import config_to_start
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 from zoo.evaluation.label_free_scores import score_without_labels
@@ -191,7 +190,7 @@ def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
         try:
             cfg = run.load_config()
             if run is last_of_group[run.group] and not run.is_finished():
-                dry_run(config_to_start(cfg))
+                dry_run(cfg)
         except ConfigError as error:
             raise ConfigError(f"{run.group}: {error}") from error
         configs.append(dict(cfg))

@@ -30,15 +30,6 @@ UNSTEADY_NOTE = Finding(
 )
 
 
-def without_features_hint(note: str) -> str:
-    """Return a note without its advice to use a finder that needs a download."""
-    if not isinstance(note, Finding):
-        return note
-    template = note.template.removesuffix(f" {FEATURES_HINT}")
-    template = template.removesuffix(f" {WHOLE_MASKS_HINT}")
-    return Finding(note.code, template, note.severity, **note.values)
-
-
 def format_frames(frames: Iterable[int]) -> str:
     """Return frame numbers as "frames 3-7, 12", with at most `MAX_LISTED_RANGES` ranges."""
     numbers = np.unique(list(frames))

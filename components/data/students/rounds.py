@@ -21,11 +21,9 @@ from components.data.students.lessons import Course, Lessons
 from registry.build import build_model
 from registry.config.input_size import get_image_size
 from registry.config.loader import load_config
-from registry.errors import ConfigError
 from registry.image_size import require_square
 from registry.io import checkpoint
 from registry.io.atomic import write_json
-from registry.io.downloads import MissingWeightsError
 from registry.runtime.allocator import stop_keeping_memory
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
@@ -37,14 +35,9 @@ TRAINED_PARTS = ("encoder", "subject_head")
 
 
 def check_weights(config: str) -> None:
-    """Raise MissingWeightsError now, and not after the first lesson, if a backbone is missing."""
-    try:
-        with checkpoint.keep_rng_state():
-            build_model(load_config(config))
-    except ConfigError as error:
-        if isinstance(error.__cause__, MissingWeightsError):
-            raise error.__cause__ from None
-        raise
+    """Raise ConfigError now, and not after the first lesson, if a backbone is missing."""
+    with checkpoint.keep_rng_state():
+        build_model(load_config(config))
 
 
 def teach_student(

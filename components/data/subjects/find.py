@@ -14,7 +14,7 @@ from components.data.motion.windows import draw_mask, follow_boxes, share_inside
 from components.data.subjects.choice_checks import describe_lost, describe_unlearned
 from components.data.subjects.footage import Footage
 from components.data.subjects.selection import Selection
-from registry.errors import did_you_mean
+from registry.errors import advise_on_missing_weights, did_you_mean
 from registry.findings import Finding
 from registry.protocols import SubjectFinder
 from registry.roles import DETECTORS
@@ -34,6 +34,10 @@ BOX_HINT = (
     "--subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 )
 PREPARE_AGAIN_HINT = "To give --subject, prepare the recording again with another --out."
+WITHOUT_DOWNLOAD = (
+    "`keypoint-zoo doctor` prints that line for each network that is missing. No download is "
+    "needed for whole frames, or for --finder motion, which finds what moves before a still camera."
+)
 ONLY_ONE = Finding(
     "only_one_subject",
     "--subject all has found only one subject at a time; several that stay close may count as one. "
@@ -53,6 +57,7 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     Raises:
         ValueError: the finder takes no prompt or not that class, does not suit the recording, or
             gives wrong shapes.
+        MissingWeightsError: the recording needs a network that cannot be downloaded.
     """
     if not footage.num_frames:
         return Subjects()
@@ -63,7 +68,8 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     if footage.prompt is not None and not follows_prompt:
         raise ValueError(f"{name} cannot be told the subject. Add --finder tracked instead.")
     check_classes(finder, footage.selection)
-    found = find_selected(finder, footage)
+    with advise_on_missing_weights(WITHOUT_DOWNLOAD):
+        found = find_selected(finder, footage)
     tracks = [_complete(track, footage, name) for track in found.tracks]
     notes = [*describe_camera(footage.camera), *found.notes]
     notes += describe_unlearned(tracks, footage.selection)

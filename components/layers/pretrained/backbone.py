@@ -17,6 +17,7 @@ from registry.errors import ConfigError, did_you_mean
 from registry.image_size import ImageSize
 from registry.io.downloads import MissingWeightsError, call_with_timeout, hub_file
 from registry.io.external_weights import read_weights
+from registry.io.hub_models import split_revision
 from registry.legacy_weights import is_legacy_file
 
 HUB_PREFIX = "hf:"
@@ -160,10 +161,8 @@ def fixed_input_size(name: str) -> int | None:
 
 def parse_hub_weights(weights: str) -> tuple[str, str | None] | None:
     """Return repository and revision of ``hf:OWNER/REPO[@REVISION]``; None for other weights."""
-    if not weights.startswith(HUB_PREFIX):
-        return None
-    repo_id, _, revision = weights.removeprefix(HUB_PREFIX).partition("@")
-    return repo_id, revision or None
+    is_on_hub = weights.startswith(HUB_PREFIX)
+    return split_revision(weights.removeprefix(HUB_PREFIX)) if is_on_hub else None
 
 
 def read_backbone_weights(path: Path) -> dict[str, Tensor]:
@@ -228,7 +227,7 @@ def describe_backbone(name: str, weights: str) -> dict[str, Any]:
         weights = HUB_PREFIX + model_name
     if repository := parse_hub_weights(weights):
         repo_id = repository[0]
-        hub_id = weights.removeprefix(HUB_PREFIX)
+        hub_id = "@".join(filter(None, repository))
         return {"name": repo_id, "license": HUB_LICENSES.get(repo_id), "hub_id": hub_id}
     if library in OTHER_LIBRARIES:
         file = None if weights == library else Path(weights).name

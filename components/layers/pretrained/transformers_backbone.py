@@ -19,6 +19,7 @@ from components.layers.pretrained.feature_stages import (
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding, warn
 from registry.io.downloads import MissingWeightsError, hub_file
+from registry.io.hub_models import split_revision
 
 # plain vision transformers, for which the library has no backbone class
 PLAIN_TRANSFORMERS = ("vit", "deit", "vit_msn", "ijepa")
@@ -134,8 +135,7 @@ def model_file(name: str, filename: str) -> Path:
         MissingWeightsError: it does not have the file, or cannot be reached.
     """
     if not Path(name).is_dir():
-        repo_id, _, revision = name.partition("@")
-        return hub_file(repo_id, revision or None, filename)
+        return hub_file(*split_revision(name), filename)
     if not (file := Path(name, filename)).is_file():
         raise MissingWeightsError(f"'{name}' has no {filename}. Write it with save_pretrained.")
     return file

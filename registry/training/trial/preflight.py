@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
-
-from mmengine.dist import all_gather_object
 
 from registry.build import build, build_model, is_component, resolve
 from registry.composition.inferences import get_notes
@@ -17,9 +15,8 @@ from registry.config.sections import is_recipe, parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
-from registry.findings import Finding
 from registry.io import provenance
-from registry.io.downloads import MissingWeightsError, hub_file
+from registry.io.downloads import MissingWeightsError
 from registry.runtime.distributed import show_status
 from registry.training.engine.custom_hooks import build_hooks
 from registry.training.engine.dashboards import Dashboards
@@ -35,11 +32,6 @@ from registry.typecheck import get_arguments
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
 SECTIONS = ("model", "losses", "evaluate", "data")
-RESNET_REPO = "timm/resnet18.a1_in1k"
-OFFLINE_MESSAGE = (
-    "losses: ResNet-18 is not cached and cannot be downloaded, so the loss uses random filters; "
-    "for its pretrained ones, connect once and train in a new folder"
-)
 
 
 def try_stages(stages: Sequence[Stage], find_weights: FindWeights | None = None) -> None:
@@ -98,9 +90,6 @@ def _try_stage(stage: Stage) -> None:
         return
     for note in get_notes(stage.cfg):
         stage.say(f"{stage.prefix}{note}")
-    if (offline_cfg := config_to_start(stage.cfg)) is not stage.cfg:
-        stage.cfg = offline_cfg
-        stage.say(Finding("random_loss_network", OFFLINE_MESSAGE, "info"))
     if stage.trial_step and not is_recipe(stage.cfg):
         show_status("trying the model ...")
         stage.warnings = dry_run(stage.cfg, stage.datasets, None, stage.draws)
@@ -138,8 +127,7 @@ def _fetch_weights(stage: Stage) -> None:
     components = [c for name in names for c in _pretrained_components(stage.cfg.get(name), name)]
     checked = []
     for path, node, argument in components:
-        # a new run can do without the ResNet-18 of its loss; see config_to_start
-        if node in checked or (stage.is_new and can_use_random_vgg(node)):
+        if node in checked:
             continue
         checked.append(node)
         try:
@@ -149,7 +137,11 @@ def _fetch_weights(stage: Stage) -> None:
                 raise
             keys = [key for key, other, _ in components if other == node]
             options = " ".join(f"{stage.prefix}{key}.{argument}=FILE" for key in keys)
-            raise ConfigError(f"{error} On the command line: --cfg-options {options}") from error
+            advice = f"On the command line: --cfg-options {options}"
+            if all(key.startswith("losses.") for key in keys):
+                random = options.replace("=FILE", "=random")
+                advice = f"Random filters need no download: --cfg-options {random}. {advice}"
+            raise ConfigError(f"{error} {advice}") from error
 
 
 def _pretrained_components(section: Any, name: str) -> Iterator[tuple[str, Any, str]]:
@@ -162,30 +154,3 @@ def _pretrained_components(section: Any, name: str) -> Iterator[tuple[str, Any, 
             source = node.get(argument, getattr(parameters.get(argument), "default", None))
             if isinstance(source, str) and source != "random":
                 yield path, node, argument
-
-
-def can_use_random_vgg(node: Any) -> bool:
-    """Return whether a loss has a ResNet-18, and the ``width`` of a VGG that can stand in."""
-    is_resnet = isinstance(node, Mapping) and node.get("weights") == f"hf:{RESNET_REPO}"
-    return is_resnet and "name" in node and "width" in node
-
-
-def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return ``cfg`` or, if its ResNet-18 is unavailable, a copy with a random VGG.
-
-    The caller must then show `OFFLINE_MESSAGE`. All processes of a job get the same answer.
-    """
-    losses = cfg.get("losses") or {}
-    replaced = {
-        key: {**node, "weights": "random"}
-        for key, node in losses.items()
-        if can_use_random_vgg(node)
-    }
-    if not replaced:
-        return cfg
-    file = None
-    with suppress(MissingWeightsError):
-        file = hub_file(RESNET_REPO, None, "model.safetensors")
-    if all(all_gather_object(file is not None)):
-        return cfg
-    return {**cfg, "losses": {**losses, **replaced}}

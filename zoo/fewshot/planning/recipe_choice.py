@@ -16,7 +16,7 @@ from zoo.fewshot import settings
 from zoo.fewshot.labels.empty_frames import read_empty
 from zoo.fewshot.labels.label_table import frame_name, is_in_sequence, labelled_instances
 from zoo.fewshot.planning.schedule import Schedule
-from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, STUDENT_RECIPE, load_recipe
+from zoo.fewshot.recipe import DEFAULT_RECIPE, STUDENT_RECIPE
 from zoo.inference.student import is_student
 from zoo.models.model import Model
 
@@ -45,7 +45,7 @@ def choose_recipe(
         is_chosen = Schedule.load(Path(plan)).is_student
     else:
         is_chosen = options.keys() <= STUDENT_OPTIONS and options.get("flip_pairs", ()) is not None
-        if is_chosen and (obstacle := find_obstacle(store) or _find_missing_weights()):
+        if is_chosen and (obstacle := find_obstacle(store)):
             is_chosen = False
             if obstacle != NO_MASKS:
                 write_line(f"{DEFAULT_RECIPE} is trained in place of a student: {obstacle}")
@@ -67,8 +67,3 @@ def find_obstacle(store: FrameStore) -> str | None:
     if (outside := is_outside.mean(axis=0) > MAX_OUTSIDE_SHARE).any():
         return f"the keypoint {store.keypoint_names[outside.argmax()]} lies outside the crops"
     return "some frames are marked as empty" if read_empty(store) else None
-
-
-def _find_missing_weights() -> str | None:
-    _, error = settings.try_to_build(load_recipe(STUDENT_RECIPE, {}).model[PIXELS])
-    return None if error is None else str(error)

@@ -11,7 +11,6 @@ import numpy as np
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.image_size import require_square
-from registry.runtime.progress import write_line
 from zoo.fewshot.detection.frames import crops_around
 from zoo.fewshot.labels.label_table import is_filmed, labelled_instances
 from zoo.fewshot.planning.config_options import MOSTLY_UPRIGHT_ROTATION_DEG
@@ -26,7 +25,7 @@ from zoo.fewshot.planning.schedule import (
     StageMaker,
 )
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
-from zoo.fewshot.settings import try_to_build
+from zoo.fewshot.settings import build_pretrained
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
 
@@ -155,9 +154,8 @@ def _large_networks(maker: StageMaker, store: FrameStore) -> dict[str, Any]:
     if not (is_worth_it and maker.has_backbone and cfg["large_encoder"]):
         return {}
     node = {"type": cfg["large_encoder"]}
-    if error := try_to_build({**node, "num_landmarks": 1})[1]:
-        write_line(f"the small model is trained from scratch: {error}")
-        return {}
+    advice = "With --cfg-options large_encoder=None, the small model is trained from scratch."
+    build_pretrained({**node, "num_landmarks": 1}, advice)
     sizes: dict[str, Any] = {ENCODER_KEY: node, **large_training_options(maker.recipe)}
     if FEATURES not in maker.recipe.chosen:
         sizes[ATTENTION_KEY] = cfg["large_attention_layers"]
