@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain
+from typing import NamedTuple
 
 import cv2
 import numpy as np
@@ -40,6 +41,21 @@ BLOCK_FRAMES = 500  # frames whose pixels are predicted from at a time
 NUM_BLOB_FEATURES = 9
 
 
+class _Excerpt(NamedTuple):
+    """What the baselines keep of a batch.
+
+    Attributes:
+        images, names: of the N kept frames; (N, H, W) grey.
+        keypoints: (N, J, 2); None in the test.
+        stop: the number of the frame after the batch.
+    """
+
+    images: Array
+    names: list[str]
+    keypoints: Array | None
+    stop: int
+
+
 class KeypointBaselines:
     """Predict keypoints of other frames from the annotated frames of ``data.fit`` alone.
 
@@ -69,22 +85,43 @@ class KeypointBaselines:
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``: driving, keypoints, name."""
-        if batch.keypoints is None:
-            return
-        kept = slice(-self._num_offered % self._stride, None, self._stride)
-        self._fit_frames.add(batch, self._num_offered, kept)
-        # a copy, since the tensor behind a view would fragment the heap
-        self._fit_keypoints.append(batch.keypoints[kept].cpu().double().numpy().copy())
-        self._num_offered += len(batch.keypoints)
-        while len(self._fit_frames.names) > MAX_FIT_FRAMES:
-            self._stride *= 2
-            self._fit_keypoints = [np.concatenate(self._fit_keypoints)[::2]]
-            del self._fit_frames.images[1::2]
-            del self._fit_frames.names[1::2]
+        self._absorb("fit", self._condense("fit", batch, self._num_offered))
 
     def update(self, batch: Batch) -> None:
         """Add a batch of frames to predict: driving, name; annotations are ignored."""
-        self._test_frames.add(batch, len(self._test_frames.names))
+        self._absorb("test", self._condense("test", batch, len(self._test_frames.names)))
+
+    def _condense(self, split: str, batch: Batch, start: int) -> _Excerpt | None:
+        """Return what is kept of a batch whose first frame has this number, in any process."""
+        is_fit = split == "fit"
+        if is_fit and batch.keypoints is None:
+            return None
+        images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
+        numbers = range(start, start + len(images))
+        stride = _choose_stride(numbers.stop) if is_fit else 1
+        kept = slice(-start % stride, None, stride)
+        names = list(batch.name or map(str, numbers))[kept]
+        # a copy, since the tensor behind a view would fragment the heap
+        keypoints = need(batch, "keypoints")[kept].cpu().double().numpy().copy() if is_fit else None
+        return _Excerpt(to_grayscale(images[kept]), names, keypoints, numbers.stop)
+
+    def _absorb(self, split: str, excerpt: _Excerpt | None) -> None:
+        """Add the next result of `_condense`."""
+        if excerpt is None:
+            return
+        if excerpt.keypoints is not None:
+            while self._stride < _choose_stride(excerpt.stop):
+                self._stride *= 2
+                earlier = np.concatenate([excerpt.keypoints[:0], *self._fit_keypoints])
+                self._fit_keypoints = [earlier[::2]]
+                del self._fit_frames.images[1::2]
+                del self._fit_frames.names[1::2]
+            self._fit_keypoints.append(excerpt.keypoints)
+            self._num_offered = excerpt.stop
+        frames = self._fit_frames if split == "fit" else self._test_frames
+        frames.names += excerpt.names
+        for image in excerpt.images:
+            frames.images.append(image)
 
     def predict(self) -> dict[str, Prediction]:
         """Return, per predictor, the keypoints (N, J, 2) of the frames in order, and a remark.
@@ -179,20 +216,17 @@ class KeypointBaselines:
         return _fill_with_mean(points, mean, reason)
 
 
+def _choose_stride(count: int) -> int:
+    """Return the least power of two that leaves at most `MAX_FIT_FRAMES` of so many frames."""
+    return 1 << ((count - 1) // MAX_FIT_FRAMES).bit_length()
+
+
 class _GreyFrames:
     """Grey images and names of frames."""
 
     def __init__(self) -> None:
         self.images = ImageSpool()
         self.names: list[str] = []
-
-    def add(self, batch: Batch, start: int, kept: slice = slice(None)) -> None:
-        """Add some frames of a batch; those without names are numbered from ``start``."""
-        images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
-        for image in to_grayscale(images[kept]):
-            self.images.append(image)
-        names = batch.name or [str(start + i) for i in range(len(images))]
-        self.names += names[kept]
 
     def pixels(self, block: slice = slice(None)) -> Array:
         """Return (N, THUMBNAIL_SIZE * THUMBNAIL_SIZE) in [0, 1]."""

@@ -30,7 +30,7 @@ class MaskIou:
     fits = True
     higher_is_better = True
     _tallies = ("statistics", "names")
-    _fit_tallies = ("mask_sum", "count")
+    _fit_tallies = _guess_tallies = ("mask_sum", "count")
 
     def __init__(self) -> None:
         self.mask_sum = torch.zeros(())

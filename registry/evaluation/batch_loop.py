@@ -4,21 +4,26 @@
 a batch to outputs) gets a copy of it; the copies share networks that are attributes of the metric.
 One more copy scores the metric's own trivial prediction, ``guess``.
 
-Of several processes, each loads and scores its own batches. The first also reads those of the
-others, for the observers and for the metrics that cannot be divided.
+Of several processes, each loads and scores its own batches. The first reads those of the
+others only for a metric or an observer that cannot be divided, such as a user's own.
 
 Each process takes consecutive batches, so that the joined lists are those of one process. A metric
 of this library names the attributes to which ``update`` adds in ``_tallies``, and those of ``fit``
-in ``_fit_tallies``. Only these travel between the processes, and they hold no images.
+in ``_fit_tallies``; those that ``guess`` reads are also in ``_guess_tallies``. They hold no images.
+An observer of this library reduces each batch with ``_condense``, to grey images at most, and the
+first process adds the results with ``_absorb``.
 """
 
 from __future__ import annotations
 
 import copy
 import math
+import pickle
+import tempfile
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -41,7 +46,8 @@ if TYPE_CHECKING:
     Metrics = dict[str, Metric]
 
 RELEASE_EVERY = 20  # batches
-TALLIES, FIT_TALLIES = "_tallies", "_fit_tallies"
+BATCHES_PER_MESSAGE = 16  # so that the first process never holds all images of another
+TALLIES, FIT_TALLIES, GUESS_TALLIES = "_tallies", "_fit_tallies", "_guess_tallies"
 
 
 def make_predictor(pipeline: Any, metrics: Metrics) -> BatchPredictor:
@@ -99,7 +105,6 @@ def score_predictors(
 
     settings = parse_section(cfg, "evaluate")
     share = Share.of_this_process() if together else Share()
-    own_observers = observers if share.is_first else ()
     guessers = {name: copy_metric(m) for name, m in metrics.items() if guesses is not None}
 
     def predict_all(batch: Batch) -> dict[str, Any]:
@@ -110,36 +115,42 @@ def score_predictors(
         return _predict_landmarks(predict_all, batch) if metrics_need_fit else {}
 
     def iter_results(
-        dataset: str, limit: int | None, predict: Callable[[Batch], Any], fed: Metrics
+        dataset: str,
+        limit: int | None,
+        predict: Callable[[Batch], Any],
+        fed: Metrics,
+        observed: Observation,
     ) -> Iterator[tuple[Batch, dict[str, Any], list[str]]]:
         """Yield each batch with its outputs, and the metrics to which this process shows it."""
         indices = evenly_spaced(len(datasets(dataset)), limit)
         own = share.select(math.ceil(len(indices) / settings.batch_size))
-        if not share.is_first:
-            indices = indices[own.start * settings.batch_size : own.stop * settings.batch_size]
-        batches = _iter_split(dataset, datasets, cfg, indices, device, share.is_first)
+        start, stop = own.start * settings.batch_size, own.stop * settings.batch_size
         undivided = [name for name, metric in fed.items() if not is_divisible(metric)]
+        if not (share.is_first and (undivided or observed.undivided)):
+            indices = indices[start:stop]
+        batches = _iter_split(dataset, datasets, cfg, indices, device, share.is_first)
         names = [name for name in fed if share.is_first or name not in undivided]
         for batch, results in mapper(predict, islice(batches, len(own))):
+            observed.add_own(batch, start)
+            start += settings.batch_size
             yield batch, results, names
         for batch in batches:  # those of the others, in the first process
+            observed.add(batch, observed.undivided)
             yield batch, predict(batch) if undivided else {}, undivided
 
-    def fit() -> None:
+    def fit(observed: Observation) -> None:
         fitted = {name: metric for name, metric in metrics.items() if metric.fits}
         for batch, results, names in iter_results(
-            "fit", settings.fit_items, predict_for_fit, fitted
+            "fit", settings.fit_items, predict_for_fit, fitted, observed
         ):
-            for observer in own_observers:
-                observer.fit(batch)
             for key, outputs in results.items():
                 for name in filter(copies[key].__contains__, names):
                     copies[key][name].fit(outputs, replace(batch, source=None))
 
-    def update() -> None:
-        for batch, results, names in iter_results(split, settings.max_items, predict_all, metrics):
-            for observer in own_observers:
-                observer.update(batch)
+    def update(observed: Observation) -> None:
+        for batch, results, names in iter_results(
+            split, settings.max_items, predict_all, metrics, observed
+        ):
             views = {name: m.view(batch) for name, m in reference_metrics.items() if name in names}
             for key, outputs in results.items():
                 for name in filter(copies[key].__contains__, names):
@@ -149,17 +160,17 @@ def score_predictors(
 
     def score_guesses(guesses: Metrics, batch: Batch, views: Mapping[str, Batch | None]) -> None:
         for name, metric in reference_metrics.items():
-            # a guess may come from all of data.fit, which only the first process has joined
-            is_due = share.is_first if metric.fits else name in views
-            if is_due and (guess := metric.guess(batch)) is not None:
+            if name in views and (guess := metric.guess(batch)) is not None:
                 guesser = guesses.setdefault(name, guessers[name])
-                view = views[name] if name in views else metric.view(batch)
-                update_metric(guesser, guess, batch, view, metric.guess)
+                update_metric(guesser, guess, batch, views[name], metric.guess)
 
     scorers = {(key, name): m for key, each in copies.items() for name, m in each.items()}
     if metrics_need_fit or (baselines_need_fit and datasets("fit") is not None):
-        share.run_and_join(fit, scorers, FIT_TALLIES)
-    share.run_and_join(update, {**scorers, **guessers}, TALLIES)
+        with Observation(observers, "fit", share) as observed:
+            share.run_and_join(partial(fit, observed), scorers, FIT_TALLIES)
+        share.hand_out(reference_metrics, GUESS_TALLIES)
+    with Observation(observers, "test", share) as observed:
+        share.run_and_join(partial(update, observed), {**scorers, **guessers}, TALLIES)
     return copies
 
 
@@ -275,6 +286,78 @@ class Share:
             for key, values in report.items():
                 for name, later in values.items():
                     setattr(metrics[key], name, _join(getattr(metrics[key], name), later))
+
+    def hand_out(self, metrics: Mapping[Any, Any], tallies: str) -> None:
+        """Give the metrics of every process these tallies of the first."""
+        report = {key: _read(metric, tallies) for key, metric in metrics.items()}
+
+        def take(received: Mapping[Any, Mapping[str, Any]]) -> None:
+            for key, values in received.items() if self.rank else ():
+                vars(metrics[key]).update(values)
+
+        if self.world_size > 1 and any(report.values()):
+            list(map_distributed(take, [report] * self.world_size))
+
+
+class Observation:
+    """Shows the batches of one pass to the observers of the first process, in order.
+
+    It is a context that all processes enter. The others keep their condensed batches in a temporary
+    file, and send them at its end.
+
+    Args:
+        observers: as for `score_predictors`.
+        split: ``fit`` or ``test``.
+        share: of this process.
+
+    Attributes:
+        undivided: the observers that must see the batches themselves.
+    """
+
+    def __init__(self, observers: Sequence[Any], split: str, share: Share) -> None:
+        self._observers, self._split, self._share = observers, split, share
+        self._divided = [o for o in observers if is_shipped(type(o)) and hasattr(o, "_condense")]
+        self.undivided = [each for each in observers if each not in self._divided]
+        self._file = tempfile.SpooledTemporaryFile(max_size=2**26)  # noqa: SIM115
+        self._num_kept = 0
+
+    def __enter__(self) -> Observation:
+        return self
+
+    def __exit__(self, error_type: object, *_: object) -> None:
+        with self._file:
+            if error_type is None and self._divided and self._share.world_size > 1:
+                self._send()
+
+    def add(self, batch: Batch, observers: Sequence[Any]) -> None:
+        """Show a batch to some observers of this process."""
+        for observer in observers:
+            (observer.fit if self._split == "fit" else observer.update)(batch)
+
+    def add_own(self, batch: Batch, start: int) -> None:
+        """Add a batch of this process's share, whose first item has this number in the pass."""
+        if self._share.is_first:
+            self.add(batch, self._observers)
+        else:
+            excerpts = [each._condense(self._split, batch, start) for each in self._divided]
+            pickle.dump(excerpts, self._file)
+            self._num_kept += 1
+
+    def _send(self) -> None:
+        rank, world_size = self._share.rank, self._share.world_size
+        self._file.seek(0)
+        kept = (pickle.load(self._file) for _ in range(self._num_kept))
+
+        def read(sender: int) -> list[Any]:
+            return list(islice(kept, BATCHES_PER_MESSAGE)) if sender == rank else []
+
+        counts = list(map_distributed(lambda _: self._num_kept, range(world_size)))
+        # in each round, all processes are told whose turn it is
+        turns = [sender for sender, count in counts for _ in range(0, count, BATCHES_PER_MESSAGE)]
+        for _, message in map_distributed(read, (s for s in turns for _ in range(world_size))):
+            for excerpts in message:
+                for observer, excerpt in zip(self._divided, excerpts):
+                    observer._absorb(self._split, excerpt)
 
 
 def _read(metric: Any, tallies: str) -> dict[str, Any]:

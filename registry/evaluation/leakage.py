@@ -54,18 +54,25 @@ class LeakageDetector:
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``."""
-        self._add("fit", batch)
+        self._absorb("fit", self._condense("fit", batch, self.samples["fit"].count))
 
     def update(self, batch: Batch) -> None:
         """Add a batch of the test."""
-        self._add("test", batch)
+        self._absorb("test", self._condense("test", batch, self.samples["test"].count))
 
-    def _add(self, name: str, batch: Batch) -> None:
-        self.samples[name].add(batch)
-        for frame in batch.name or ():  # one by one: the digest must not depend on the batches
-            self.name_digest.update(f"{name} {frame}\n".encode(errors="surrogateescape"))
-        if batch.keypoints is not None:
-            self.keypoint_digest.update(batch.keypoints.float().cpu().numpy().tobytes())
+    def _condense(self, split: str, batch: Batch, start: int) -> tuple[FrameSample, bytes, bytes]:
+        """Return a sample of a batch whose first frame has this number, and what is hashed."""
+        # one by one: the digest must not depend on the batches
+        names = "".join(f"{split} {frame}\n" for frame in batch.name or ())
+        xy = b"" if batch.keypoints is None else batch.keypoints.float().cpu().numpy().tobytes()
+        return self.samples[split].select(batch, start), names.encode(errors="surrogateescape"), xy
+
+    def _absorb(self, split: str, excerpt: tuple[FrameSample, bytes, bytes]) -> None:
+        """Add the next result of `_condense`, which may come from another process."""
+        sample, names, keypoints = excerpt
+        self.samples[split].extend(sample)
+        self.name_digest.update(names)
+        self.keypoint_digest.update(keypoints)
 
     def digest(self, settings: Any) -> str:
         """Return 12 characters that two scores share if they can be compared.
@@ -136,7 +143,7 @@ class FrameSample:
     """Grey thumbnails of some frames of a dataset, with their names and complete poses.
 
     Args:
-        dataset: whose frames, all or evenly spaced ones, will be passed to `add`; or None.
+        dataset: whose frames, all or evenly spaced ones, will be passed to `select`; or None.
         limit: maximum number of frames that will be passed; None for all.
     """
 
@@ -170,23 +177,30 @@ class FrameSample:
             )
         return sample
 
-    def add(self, batch: Batch) -> None:
-        """Add a batch."""
+    def select(self, batch: Batch, start: int) -> FrameSample:
+        """Return the part of the sample that lies in a batch whose first frame has this number."""
+        part = FrameSample(None)
         images = batch.driving if batch.frames is None else batch.frames[:, 0]
-        if images is None:
-            return
-        selected = range(-self.count % self.stride, len(images), self.stride)
-        self.count += len(images)
-        if not selected:
-            return
-        self.thumbnails.append(_make_thumbnails(images[selected.start :: self.stride]))
+        part.count = 0 if images is None else len(images)
+        selected = range(-start % self.stride, part.count, self.stride)
+        if images is None or not selected:
+            return part
+        part.thumbnails = [_make_thumbnails(images[selected.start :: self.stride])]
+        part.names = [batch.name[i] if batch.name else "" for i in selected]
+        if batch.keypoints is not None:
+            poses = batch.keypoints[selected.start :: self.stride].flatten(1).cpu()
+            part.poses = list(poses[poses.isfinite().all(dim=1)].float().unbind())
+        return part
+
+    def extend(self, part: FrameSample) -> None:
+        """Add the next result of `select`."""
+        self.count += part.count
+        self.thumbnails += part.thumbnails
+        self.names += part.names
+        self.poses += part.poses
         if len(self.thumbnails) > MAX_PIECES:  # small tensors between freed images waste the heap
             self.thumbnails = [torch.cat(self.thumbnails)]
             self.poses = list(torch.stack(self.poses).unbind()) if self.poses else []
-        self.names += [batch.name[i] if batch.name else "" for i in selected]
-        if batch.keypoints is not None:
-            poses = batch.keypoints[selected.start :: self.stride].flatten(1).cpu()
-            self.poses += poses[poses.isfinite().all(dim=1)].float().unbind()
 
     def describe_duplicates(self, other: FrameSample) -> str:
         """Describe the images that are also in ``other``, perhaps mirrored; empty if none."""

@@ -1,15 +1,18 @@
-"""Several processes give the scores of one, from their own batches, and send no images."""
+"""Several processes give the scores of one, from their own batches; metrics send no images."""
 
 import json
 import pickle
 import sys
-from collections import defaultdict
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
 
 import numpy as np
 import pytest
 import torch
 from torch.nn import functional as F
 
+from components.baselines import KeypointBaselines
 from components.metrics.l1 import L1
 from registry import METRICS, build
 from registry.config.sections import Data
@@ -17,6 +20,7 @@ from registry.contract import Landmarks, Layers, Outputs
 from registry.data.loader import LazyDatasets
 from registry.evaluation import batch_loop
 from registry.evaluation.batch_loop import Share, is_divisible, score_predictors
+from registry.evaluation.leakage import LeakageDetector
 from tests.support.runs import start_two_ranks
 from zoo.cli import main
 
@@ -66,28 +70,42 @@ def predict(batch):
     return Outputs(landmarks=find_points(image), render=image**2, layers=layers)
 
 
-def score(metric, patch, world_size, has_clips=False):
-    """Play the processes one after another; return the results, and what each read and sent."""
-    sent, read = defaultdict(list), {}
-    for rank in reversed(range(world_size)):
-        passes = iter(range(2))
+def score(metric, patch, world_size, has_clips=False, observe=lambda cfg, datasets: ()):
+    """Play the processes as threads; return the results, and what each read and sent."""
+    local, barrier = threading.local(), threading.Barrier(world_size, timeout=120)
+    chunk, replies, sizes = [], {}, []
 
-        def exchange(work, _, rank=rank, passes=passes):
-            reports = sent[next(passes)]
-            reports.insert(0, pickle.dumps(work(rank)))
-            return [] if rank else enumerate(map(pickle.loads, reports))
+    def exchange(work, items):
+        remaining = iter(items)
+        while True:
+            barrier.wait()
+            if not local.rank:
+                chunk[:] = map(pickle.dumps, islice(remaining, world_size))
+            barrier.wait()
+            if not chunk:
+                return
+            replies[local.rank] = pickle.dumps(work(pickle.loads(chunk[local.rank])))
+            barrier.wait()
+            for rank, item in () if local.rank else enumerate(chunk):
+                sizes.append(len(replies[rank]))
+                yield pickle.loads(item), pickle.loads(replies[rank])
 
-        patch.setattr(batch_loop, "map_distributed", exchange)
-        patch.setattr(Share, "of_this_process", lambda rank=rank: Share(rank, world_size))
+    def run(rank):
+        local.rank = rank
         datasets, guesses = LazyDatasets(Data()), {}
         for split in ("fit", "test"):
             datasets.replace(split, Noise(has_clips))
         cfg = {"data": {}, "evaluate": {"batch_size": BATCH_SIZE}}
         arguments = {"m": metric}, datasets, "test", cfg, torch.device("cpu"), guesses
-        scored = score_predictors({"model": predict}, *arguments, together=True)
-        read[rank] = sorted(datasets("test").read)
-    results = [each.compute() for each in (scored["model"]["m"], *guesses.values())]
-    return results, read, sum(len(report) for each in sent.values() for report in each)
+        observers = observe(cfg, datasets)
+        scored = score_predictors({"model": predict}, *arguments, observers, together=True)
+        return [scored["model"]["m"], *guesses.values()], observers, sorted(datasets("test").read)
+
+    patch.setattr(batch_loop, "map_distributed", exchange)
+    patch.setattr(Share, "of_this_process", lambda: Share(local.rank, world_size))
+    with ThreadPoolExecutor(world_size) as pool:
+        metrics, observers, read = zip(*pool.map(run, range(world_size)))
+    return [each.compute() for each in metrics[0]] + list(observers[0]), read, sum(sizes)
 
 
 def assert_same(actual, expected):
@@ -116,6 +134,7 @@ def test_each_metric_gives_the_score_of_one_process(name, monkeypatch):
     alone, _, _ = score(metric, monkeypatch, 1, name in OF_CLIPS)
     shared, read, num_bytes = score(metric, monkeypatch, 3, name in OF_CLIPS)
     assert_same(shared, alone)
+    assert read[0] == list(range(6 if is_divisible(metric) else LENGTH))
     assert (read[1], read[2]) == ([6, 7, 8, 9, 10, 11], [12, 13])
     mask_sums = 2 * 8 * SIDE**2 * (name == "mask_iou")  # one for each process
     assert num_bytes - mask_sums < 3 * SIDE**2  # one of their 8 images
@@ -124,6 +143,32 @@ def test_each_metric_gives_the_score_of_one_process(name, monkeypatch):
 def test_a_process_may_get_no_batch(monkeypatch):
     metric = build({"type": "metrics/mask_iou"}, "m", "metrics")
     assert_same(score(metric, monkeypatch, 8)[0], score(metric, monkeypatch, 1)[0])
+
+
+@pytest.mark.parametrize("max_frames", [3, 100])
+def test_baselines_and_leaks_are_those_of_one_process(max_frames, monkeypatch):
+    def observe(cfg, datasets):
+        return [KeypointBaselines(), LeakageDetector(cfg, datasets)]
+
+    monkeypatch.setattr("components.baselines.MAX_FIT_FRAMES", max_frames)
+    monkeypatch.setattr("registry.evaluation.leakage.MAX_SAMPLES", max_frames)
+    monkeypatch.setattr(batch_loop, "BATCHES_PER_MESSAGE", 1)
+    outcomes = []
+    for world_size in (1, 3):
+        (*_, baselines, leakage), read, _ = score(L1(), monkeypatch, world_size, observe=observe)
+        outcomes.append((baselines.predict(), leakage.digest({}), leakage.warnings("last")))
+    np.testing.assert_equal(*outcomes)
+    assert "data.fit has" in outcomes[0][2][0]
+    assert read[0] == list(range(6))
+
+
+def test_an_observer_of_a_user_sees_every_batch(monkeypatch):
+    class Listing(list):
+        def update(self, batch):
+            self.extend(batch.name)
+
+    (*_, names), _, _ = score(L1(), monkeypatch, 3, observe=lambda *_: [Listing()])
+    assert [int(name[-6:]) for name in names] == list(range(LENGTH))
 
 
 class Counting(L1):
@@ -163,7 +208,7 @@ sys.exit(main(sys.argv[1:]))
 
 
 @pytest.mark.slow
-def test_two_real_processes_send_no_images(tmp_path):
+def test_two_real_processes_send_only_grey_images(tmp_path):
     words = ["evaluate", "factorized-puppets", "--cfg-options", "evaluate.max_items=16"]
     words += ["evaluate.fit_items=16", "evaluate.batch_size=4", "--json"]
     command = [sys.executable, "-c", COUNTING_BYTES, *words, tmp_path / "two.json"]
@@ -177,4 +222,6 @@ def test_two_real_processes_send_no_images(tmp_path):
     assert main([*words, str(tmp_path / "one.json")]) == 0
     assert_same(*(json.loads((tmp_path / f"{name}.json").read_text()) for name in ("two", "one")))
     num_bytes = sum(int((tmp_path / f"two.{rank}").read_text()) for rank in (0, 1))
-    assert 0 < num_bytes < 8 * 3 * 64**2  # the images of one share, in uint8
+    excerpts = 16 * 2 * 64**2  # a grey image for the baselines, and a thumbnail of as many bytes
+    mask_sums = 3 * 8 * 64**2  # one is gathered, and the whole is handed to both
+    assert 0 < num_bytes - excerpts - mask_sums < 8 * 3 * 64**2
