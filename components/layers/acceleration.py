@@ -7,12 +7,15 @@ ten seconds of ``torch.onnx.export`` are more than the runtime saves on several 
 
 from __future__ import annotations
 
+import ctypes
 import inspect
+import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Any, NamedTuple
+from weakref import WeakSet
 
 import numpy as np
 import torch
@@ -40,8 +43,21 @@ FUNCTIONS: dict[str, Callable[..., Tensor]] = {
     "Div": torch.div,
     "Relu": torch.relu,
     "Resize": F.interpolate,
+    "ResizeLike": lambda maps, other: F.interpolate(maps, other.shape[-2:]),
     "Sub": torch.sub,
 }
+
+_sessions: WeakSet[Any] = WeakSet()
+
+
+def _keep_inherited_sessions() -> None:
+    """Never free a session in a forked process, where that would wait for its threads forever."""
+    for session in _sessions:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(session))  # a list would be freed at the exit
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_keep_inherited_sessions)
 
 
 def can_accelerate(module: nn.Module) -> bool:
@@ -66,18 +82,19 @@ class Accelerator:
             shape: (C, H, W) of an image that it takes.
         """
         images = torch.rand(1, *shape, generator=torch.Generator().manual_seed(0))
-        fastest = forward
         try:
             recorded = record_network(forward, images)
-            fastest = _check(recorded, forward, images)
-            if self._uses_onnx:
-                fastest = _check(OnnxNetwork(recorded), forward, images)
-        except Exception as error:  # the runtime raises all kinds, also while it is imported
-            if self._uses_onnx:
+            _check(recorded, forward, images)
+        except Exception:  # a network of another kind, which may fail the recorder in any way
+            return forward
+        if self._uses_onnx:
+            try:
+                return _check(OnnxNetwork(recorded), forward, images)
+            except Exception as error:  # the runtime raises all kinds, also while it is imported
                 reason = str(error).strip().partition("\n")[0]
                 write_line(f"ONNX Runtime failed, so torch is used, which is slower: {reason}")
-            self._uses_onnx = False
-        return fastest
+                self._uses_onnx = False
+        return recorded
 
 
 @torch.no_grad()
@@ -96,13 +113,13 @@ class OnnxNetwork:
 
     def __init__(self, network: RecordedNetwork) -> None:
         self.graph = to_onnx(network)
-        # by number of threads; calls that shared a session would share its threads too
-        self._idle_sessions = defaultdict[int, deque[Any]](deque)
+        # by process and number of threads; calls that shared a session would share its threads too
+        self._idle_sessions = defaultdict[tuple[int, int], deque[Any]](deque)
 
     def __call__(self, images: Tensor) -> tuple[Tensor, ...]:
         """Return what the network does for images (B, C, H, W)."""
         num_threads = torch.get_num_threads()
-        idle = self._idle_sessions[num_threads]
+        idle = self._idle_sessions[os.getpid(), num_threads]
         try:
             session = idle.pop()
         except IndexError:
@@ -117,7 +134,9 @@ class OnnxNetwork:
         options.intra_op_num_threads = num_threads
         # waiting threads would take the cores from torch and from the video's decoder
         options.add_session_config_entry("session.intra_op.allow_spinning", "0")
-        return onnxruntime.InferenceSession(self.graph, options, ["CPUExecutionProvider"])
+        session = onnxruntime.InferenceSession(self.graph, options, ["CPUExecutionProvider"])
+        _sessions.add(session)
+        return session
 
 
 def to_onnx(network: RecordedNetwork) -> bytes:
@@ -133,6 +152,11 @@ def to_onnx(network: RecordedNetwork) -> bytes:
         constants.append(numpy_helper.from_array(np.asarray(values, np.float32), name))
         return name
 
+    def node(name: str, inputs: Sequence[str], **attributes: Any) -> str:
+        output = f"node_{len(nodes)}"
+        nodes.append(helper.make_node(name, inputs, [output], **attributes))
+        return output
+
     def maps(name: str) -> Any:
         sizes = [f"{name}_{axis}" for axis in "BCHW"]
         return helper.make_tensor_value_info(name, TensorProto.FLOAT, sizes)
@@ -144,9 +168,12 @@ def to_onnx(network: RecordedNetwork) -> bytes:
         ]
         if factor := operation.options.get("scale_factor"):
             inputs += ["", constant([1, 1, factor, factor])]
-        results.append(f"node_{len(nodes)}")
-        attributes = _get_attributes(operation)
-        nodes.append(helper.make_node(operation.name, inputs, results[-1:], **attributes))
+        if operation.name == "ResizeLike":
+            sizes = [node("Shape", inputs[:1], end=2), node("Shape", inputs[1:], start=2)]
+            inputs = [inputs[0], "", "", node("Concat", sizes, axis=0)]
+            results.append(node("Resize", inputs, **NEAREST))
+        else:
+            results.append(node(operation.name, inputs, **_get_attributes(operation)))
     outputs = [maps(results[each]) for each in network.outputs]
     graph = helper.make_graph(nodes, "network", [maps(INPUT)], outputs, constants)
     opset = helper.make_opsetid("", OPSET)
@@ -170,7 +197,7 @@ class Operation(NamedTuple):
     """One step of a network.
 
     Attributes:
-        name: as in ONNX.
+        name: as in ONNX, or ``ResizeLike``, which gives maps the size of its second input.
         inputs: constants, and the numbers of earlier results. Result 0 is the images.
         options: further arguments of its function in torch.
     """
@@ -234,14 +261,22 @@ class _Recorder(TorchFunctionMode):
             bias = weight.new_zeros(len(weight)) if bias is None else bias
             self._append("Conv", (images, weight, bias), options)
         elif func is F.interpolate and kwargs.get("mode") == "nearest":
-            factor, remainder = divmod(result.shape[-1], args[0].shape[-1])
-            if remainder or result.shape[-2] != factor * args[0].shape[-2]:
-                raise ValueError("the network enlarges its maps by a fraction.")
-            self._append("Resize", args[:1], {"scale_factor": factor})
+            self._resize(args[0], result.shape[-2:])
         elif name in ELEMENTWISE and kwargs.keys() <= {"inplace"}:
             self._append(ELEMENTWISE[name], args, {})
         else:
             raise ValueError(f"the network has an operation {name}.")
+
+    def _resize(self, maps: Tensor, size: torch.Size) -> None:
+        """Record a whole factor, which the runtime is faster at, or else whose size is taken."""
+        factor = size[1] // maps.shape[-1]
+        if size == (factor * maps.shape[-2], factor * maps.shape[-1]):
+            self._append("Resize", [maps], {"scale_factor": factor})
+            return
+        alike = [x for x in self._results if id(x) in self.numbers and x.shape[-2:] == size]
+        if not alike:
+            raise ValueError("the network resizes its maps to a size that no others have.")
+        self._append("ResizeLike", [maps, alike[-1]], {})
 
     def _append(self, name: str, inputs: Sequence[Any], options: Mapping[str, Any]) -> None:
         known = self.numbers

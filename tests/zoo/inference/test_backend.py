@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
@@ -14,6 +17,8 @@ from components.data.media.video_writer import write_video
 from components.layers import acceleration
 from components.layers.acceleration import OnnxNetwork
 from components.layers.networks.light_unet import LightUNet
+from registry import load_config
+from registry.build import build_model
 from tests.support.tiny.rodent_model import draw_rodent, load_without_detector
 from zoo.inference.chain.backend import accelerate
 from zoo.inference.predictor import Predictor
@@ -85,7 +90,7 @@ def test_other_models_stay_as_they_are():
 
 
 @pytest.mark.parametrize("fault", ["runtime", "layer", "padding"])
-def test_a_failure_is_one_line_and_torch_takes_over(fault, monkeypatch, capsys):
+def test_torch_takes_over_and_the_runtime_is_blamed_only_for_its_own(fault, monkeypatch, capsys):
     def refuse(*_):
         raise RuntimeError("no provider\nand a long story")
 
@@ -97,10 +102,44 @@ def test_a_failure_is_one_line_and_torch_takes_over(fault, monkeypatch, capsys):
     else:
         nets[0].head.padding_mode = "replicate"
     fast = accelerate(nets)
-    [line] = capsys.readouterr().err.splitlines()
-    assert line.startswith("ONNX Runtime failed, so torch is used")
+    line = "ONNX Runtime failed, so torch is used, which is slower: no provider\n"
+    assert capsys.readouterr().err == (line if fault == "runtime" else "")
+    assert isinstance(fast[1].forward, OnnxNetwork) == (fault != "runtime")
     for fast_net, net in zip(fast, nets):
         assert_same_outputs(fast_net, net, (2, 3, 16, 16))
+
+
+@pytest.mark.parametrize("installed", [True, False])
+@pytest.mark.parametrize("size", [(112, 112), (100, 72)])
+def test_a_student_of_any_size(size, installed, monkeypatch, capsys):
+    if not installed:
+        monkeypatch.setattr(acceleration, "find_spec", lambda name: None)
+    student = build_model(load_config("subject_student", {"model.encoder.weights": "random"}))
+    fast = acceleration.Accelerator()(student.eval().compute_maps, (3, *size))
+    assert isinstance(fast, OnnxNetwork if installed else acceleration.RecordedNetwork)
+    assert_same_outputs(fast, student.compute_maps, (2, 3, *size))
+    assert not capsys.readouterr().err
+
+
+FORKING = """
+import os, signal, sys, torch
+from components.layers.acceleration import Accelerator
+torch.set_num_threads(1)
+layer, images = torch.nn.Conv2d(3, 8, 3).eval(), torch.rand(1, 3, 32, 32)
+fast = Accelerator()(lambda x: [layer(x)], images.shape[1:])
+torch.set_num_threads(2)  # only the runtime gets threads, since those of torch survive no fork
+[expected] = fast(images)
+if not os.fork():
+    signal.alarm(60)
+    sys.exit(not (fast(images)[0].numpy() == expected.numpy()).all())
+sys.exit(os.wait()[1] != 0)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_a_forked_process_computes_and_ends():
+    subprocess.run([sys.executable, "-c", FORKING], check=True)
 
 
 def test_threads_get_their_own_results_with_as_many_cores_as_torch(monkeypatch):
