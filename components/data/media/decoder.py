@@ -117,15 +117,20 @@ class VideoDecoder:
 
         If a seek cannot be shown to reach that very frame, no frame is skipped.
         """
-        if ticks := list_frame_ticks(self.path, count + 1):
-            times = [float(1000 * (tick - self._origin) * self._stream.time_base) for tick in ticks]
-            probed = times[:_NUM_PROBED_FRAMES]
-            if [time for time, _ in itertools.islice(self.decode(), len(probed))] == probed:
-                frames = self.decode(times[-1])
-                if (first := next(frames, None)) is not None and first[0] == times[-1]:
-                    self.has_failed = False  # what precedes a keyframe may need earlier frames
-                    return times[:-1], itertools.chain([first], frames)
+        if times := self.list_times(count + 1):
+            frames = self.decode(times[-1])
+            if (first := next(frames, None)) is not None and first[0] == times[-1]:
+                self.has_failed = False  # what precedes a keyframe may need earlier frames
+                return times[:-1], itertools.chain([first], frames)
         return [], self.decode()
+
+    def list_times(self, count: int) -> list[float]:
+        """Return the times that `decode` gives the first frames; none unless packets tell them."""
+        ticks = list_frame_ticks(self.path, count) or ()
+        times = [float(1000 * (tick - self._origin) * self._stream.time_base) for tick in ticks]
+        probed = times[:_NUM_PROBED_FRAMES]
+        decoded = [time for time, _ in itertools.islice(self.decode(), len(probed))]
+        return times if decoded == probed else []
 
     def decode_numbers(self, numbers: Iterable[int]) -> Iterator[av.VideoFrame]:
         """Yield the frames with these ascending numbers, or neighbours, without using any times.

@@ -17,13 +17,13 @@ def checksum(frame: Frame) -> int:
 
 
 class FrameCursor:
-    """A position in a video. It seeks by the times of a full pass, and checks where it landed.
+    """A position in a video. It seeks by the times of the frames, and checks where it landed.
 
     Args:
         decode: yields the time and the frame from a time in milliseconds on.
         convert: makes an image of such a frame.
-        times_ms: the time of each frame; empty before a full pass, which rules out seeking.
-        checksums: the `checksum` of each frame's image; empty likewise.
+        times_ms: the time of each frame that may be read; if it is empty, nothing is sought.
+        checksums: the `checksum` of each frame's image; empty before a full pass.
         max_skip: over at most so many frames, decoding is preferred to seeking.
     """
 
@@ -37,12 +37,12 @@ class FrameCursor:
     ) -> None:
         self._decode, self._convert, self._max_skip = decode, convert, max_skip
         self._times_ms, self._checksums = np.asarray(times_ms), checksums
-        self.is_seekable = len(checksums) > 0
+        self.is_seekable = len(times_ms) > 0
         self._frames, self._position = decode(0), 0
 
     def read(self, index: int) -> Frame | None:
         """Return an image; None if the video ends before it."""
-        if self.is_seekable and index >= len(self._checksums):
+        if self.is_seekable and index >= len(self._times_ms):
             return None
         if self.is_seekable and not 0 <= index - self._position <= self._max_skip:
             # The latest time so far is the frame's own, unless that is unknown or the clock reset.
@@ -68,4 +68,5 @@ class FrameCursor:
 
     def _is_expected(self, index: int, time_ms: float, image: Frame) -> bool:
         # Times tell identical frames apart, as in a still scene or a looped clip.
-        return time_ms == self._times_ms[index] and checksum(image) == self._checksums[index]
+        is_same = not self._checksums or checksum(image) == self._checksums[index]
+        return is_same and time_ms == self._times_ms[index]

@@ -36,7 +36,11 @@ class TiffDecoder:
 
     def skip(self, count: int) -> tuple[list[float], Iterator[tuple[float, NDArray[Any]]]]:
         """Return the numbers of the first `count` pages, and what `decode` yields after them."""
-        return list(map(float, range(min(count, len(self._stack))))), self.decode(count)
+        return self.list_times(count), self.decode(count)
+
+    def list_times(self, count: int) -> list[float]:
+        """Return the numbers of the first pages, which `decode` gives in place of times."""
+        return list(map(float, range(min(count, len(self._stack)))))
 
     def decode_numbers(self, numbers: Iterable[int]) -> Iterator[NDArray[Any]]:
         """Yield the pages with these numbers, except damaged ones."""

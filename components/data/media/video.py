@@ -7,7 +7,7 @@ import os
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import chain, islice
+from itertools import chain, islice, pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -246,13 +246,14 @@ class VideoReader:
     def pick(self, numbers: Iterable[int]) -> Iterator[Frame]:
         """Yield the frames with these ascending numbers, in one pass.
 
-        The frames in between are decoded too, unless a full pass has been made before: only its
-        checksums can tell where a seek has landed.
+        Long gaps are sought over where that is exact, as in `iter_part`, or after a full pass.
 
         Raises:
             OSError: the video ends before one of them.
         """
-        cursor = self._make_cursor(MIN_SEEK_FRAMES)
+        numbers = list(numbers)
+        is_far = any(b - a > MIN_SEEK_FRAMES for a, b in pairwise([0, *numbers]))
+        cursor = self._make_cursor(MIN_SEEK_FRAMES, numbers[-1] + 1 if is_far else 0)
         for number in numbers:
             if (image := cursor.read(number)) is None:
                 raise OSError(f"'{self.path}' ends before frame {number}.")
@@ -289,7 +290,9 @@ class VideoReader:
         for frame in chain((frame for _, frame in sought), counted):
             yield expand_gray(self._converter(decoder)(frame))
         if index < MAX_SCAN_FRAMES:
-            yield from self.pick((index,))
+            if (image := self._make_cursor(MIN_SEEK_FRAMES).read(index)) is None:
+                raise OSError(f"'{self.path}' ends before frame {index}.")
+            yield expand_gray(image)
 
     def close(self) -> None:
         """Close the file; the next use opens it again."""
@@ -327,10 +330,13 @@ class VideoReader:
     def _converter(self, decoder: Any) -> Callable[[Any], Frame]:
         return decoder.to_gray if self._luma_only else decoder.to_rgb
 
-    def _make_cursor(self, max_skip: int) -> FrameCursor:
+    def _make_cursor(self, max_skip: int, count: int = 0) -> FrameCursor:
+        """Before a full pass, the cursor seeks only with a ``count``, among so many frames."""
         decoder, checksums = self._open(), self._checksums or ()
-        convert = self._converter(decoder)
-        return FrameCursor(decoder.decode, convert, self._times_ms or (), checksums, max_skip)
+        times_ms: Sequence[float] = (self._times_ms or ()) if checksums else ()
+        if count and not checksums:
+            times_ms = decoder.list_times(count)
+        return FrameCursor(decoder.decode, self._converter(decoder), times_ms, checksums, max_skip)
 
 
 def iter_frames(path: str | os.PathLike[str]) -> Iterator[Frame]:

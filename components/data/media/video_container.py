@@ -113,7 +113,7 @@ def list_frame_ticks(path: Path, count: int) -> list[int] | None:
             return None
         ticks: list[int] = []
         for packet in islice(iter_packets(container), count + MAX_REORDERED_FRAMES):
-            is_plain = not (packet.is_corrupt or packet.is_discard)
+            is_plain = not (packet.is_corrupt or packet.is_discard or _is_broken(packet, codec))
             if packet.pts is None or not is_plain or not (ticks or packet.is_keyframe):
                 return None
             ticks.append(packet.pts)
@@ -121,6 +121,17 @@ def list_frame_ticks(path: Path, count: int) -> list[int] | None:
         return None
     is_in_order = np.abs(np.argsort(ticks) - np.arange(len(ticks))).max() <= MAX_REORDERED_FRAMES
     return sorted(ticks)[:count] if is_in_order else None
+
+
+def _is_broken(packet: av.Packet[Any], codec: str) -> bool:
+    """Return whether a packet's framing is damaged, so that the decoder would drop its frame."""
+    data = memoryview(packet)
+    if codec in ("h264", "hevc"):
+        position = 0  # each unit begins with its length, or in AVI with a start code
+        while position < len(data) and (size := int.from_bytes(data[position:][:4], "big")):
+            position += 4 + size
+        return position != len(data) and data[:4] != b"\0\0\0\1"
+    return codec == "mjpeg" and data[:2] != b"\xff\xd8"
 
 
 def measure_frame_rate(path: Path) -> float:

@@ -3,6 +3,7 @@
 import subprocess
 from array import array
 
+import av
 import numpy as np
 import pytest
 import tifffile
@@ -10,6 +11,7 @@ from imageio_ffmpeg import get_ffmpeg_exe
 
 from components.data.media.decoder import VideoDecoder
 from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
 
 LENGTH = 240
 UNEVEN = "-vf setpts=N+3*trunc(N/7) -fps_mode vfr"
@@ -57,9 +59,33 @@ def test_a_part_is_exact_and_spares_the_other_frames(name, tmp_path, monkeypatch
         if times is not None:
             np.testing.assert_allclose(reader.timestamps(times_ms), times[: len(times_ms)])
     assert not list(VideoReader(path).iter_part(range(LENGTH, 9999)))
+    counts.update(decoded=0)
+    np.testing.assert_array_equal(
+        list(VideoReader(path).pick([3, 174, 176])), expected[[3, 174, 176]]
+    )
+    assert (counts["decoded"] < 100) == can_seek
+
+
+@pytest.mark.filterwarnings("ignore:.*damaged or cut short")
+def test_frames_after_a_lost_one_keep_the_numbers_of_a_full_pass(tmp_path):
+    path = tmp_path / "clip.mp4"
+    write_video(path, frames(), 25)
+    with av.open(path) as container:
+        lost = list(container.demux(video=0))[50]
+        start, size = lost.pos, lost.size
+    content = path.read_bytes()
+    path.write_bytes(content[:start] + bytes(size) + content[start + size :])
+    whole = list(VideoReader(path))
+    assert len(whole) < LENGTH
+    np.testing.assert_array_equal(list(VideoReader(path).pick([200])), whole[200:201])
+    np.testing.assert_array_equal(
+        list(VideoReader(path).iter_part(range(200, 201))), whole[200:201]
+    )
 
 
 def test_a_part_of_a_tiff_stack(tmp_path):
     tifffile.imwrite(tmp_path / "stack.tif", frames())
     found = list(VideoReader(tmp_path / "stack.tif").iter_part(range(200, 999, 15)))
     np.testing.assert_array_equal(found, frames()[200::15])
+    picked = VideoReader(tmp_path / "stack.tif").pick([1, 200])
+    np.testing.assert_array_equal(list(picked), frames()[[1, 200]])
