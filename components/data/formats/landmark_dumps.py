@@ -17,10 +17,11 @@ from components.data.formats.limits import MAX_FILE_BYTES, check_limit, check_sh
 from components.data.formats.mediapipe import (
     BODY_KEY,
     HOLISTIC_COUNTS,
-    MEDIAPIPE,
     NUM_BODY,
     NUM_FACE,
     NUM_HAND,
+    is_body,
+    name_format,
     without_unset_scores,
 )
 from components.data.formats.text import (
@@ -84,7 +85,7 @@ def read_landmark_dump(file: Path) -> Labels:
         map(str, range(len(xy))),
         np.where(xy.any(axis=-1, keepdims=True), xy, np.nan),
         scores=_find_scores(further),
-        format=MEDIAPIPE if np.isfinite(further).any() else "",
+        format=name_format(int(np.isfinite(further).any(axis=(0, 1)).sum())),
     )
     return without_unset_scores(labels)
 
@@ -151,9 +152,13 @@ def _as_poses(array: Array) -> Array | None:
         array = array[..., : 4 * NUM_BODY]
         if ((array[..., 3::4] < 0) | (array[..., 3::4] > 1)).any():
             return None  # these are no visibilities, so the body does not come first
+        return array.reshape(-1, NUM_BODY, 4)
     length = array.shape[-1]
     if length in ROW_LENGTHS:
-        return array.reshape(-1, NUM_BODY, length // NUM_BODY)
+        poses = array.reshape(-1, NUM_BODY, length // NUM_BODY)
+        # 66 numbers may as well be 22 points with a depth; a single frame is too little to tell
+        format = name_format(poses.shape[2] - 2)
+        return poses if len(poses) == 1 or is_body(poses[..., :2].astype(float), format) else None
     is_one_pose = array.ndim == 2 and _is_known_count(len(array))
     if length in WIDTHS and (array.ndim > 2 or is_one_pose):
         return array.reshape(-1, *array.shape[-2:])

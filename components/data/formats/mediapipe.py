@@ -10,8 +10,12 @@ from itertools import compress, pairwise
 import numpy as np
 
 from components.data.formats.labels import Labels
+from components.data.formats.layouts import BODY, CLEARLY_SHORTER, measure_misfit
+from registry.type_aliases import Array
 
-MEDIAPIPE = "mediapipe"  # the format of a table with columns such as z or visibility
+# The formats of points with a depth and a visibility, and of those with only one of the two.
+MEDIAPIPE, LIKE_MEDIAPIPE = "mediapipe", "like mediapipe"
+MAX_MISFIT = 2.0  # even in MediaPipe's format; a line of points has over 4
 SIDES = ("left", "right")
 _ARM = ("shoulder", "elbow", "wrist", "pinky", "index", "thumb")
 _LEG = ("hip", "knee", "ankle", "heel", "foot_index")
@@ -60,7 +64,7 @@ def find_body(labels: Labels, *, is_declared: bool = False) -> dict[str, str]:
         ValueError: they are declared, but do not fit.
     """
     numbers = split_numbers(labels.names)
-    if not numbers or not (is_declared or labels.format == MEDIAPIPE):
+    if not numbers or not (is_declared or labels.format in (MEDIAPIPE, LIKE_MEDIAPIPE)):
         return {}
     is_holistic = len(numbers) > NUM_BODY
     if is_holistic:
@@ -76,6 +80,27 @@ def find_body(labels: Labels, *, is_declared: bool = False) -> dict[str, str]:
             f"{labels.names[-1]!r}. Leave the option out."
         )
     return body if is_valid and (is_declared or len(body) == NUM_BODY) else {}
+
+
+def name_format(num_extras: int) -> str:
+    """Return the format of points that have so many of a depth and a visibility beside x and y."""
+    return ("", LIKE_MEDIAPIPE, MEDIAPIPE)[min(num_extras, 2)]
+
+
+def is_body(poses: Array, format: str) -> bool:
+    """Return whether poses (N, 33, 2) are bodies; MediaPipe's own format needs less proof."""
+    misfit = measure_misfit(poses, BODY)
+    return not misfit > MAX_MISFIT if format == MEDIAPIPE else misfit < CLEARLY_SHORTER
+
+
+def has_other_shape(tables: Sequence[Labels]) -> bool:
+    """Return whether the files that have 33 numbered points, taken together, show no bodies."""
+    poses = []
+    for labels in tables:
+        if len(numbers := split_numbers(labels.names)) == NUM_BODY:
+            poses.append(labels.xy[:, np.argsort(list(numbers.values()))])
+    format = MEDIAPIPE if any(each.format == MEDIAPIPE for each in tables) else LIKE_MEDIAPIPE
+    return bool(poses) and not is_body(np.concatenate(poses), format)
 
 
 def _find_in_holistic(labels: Labels, is_declared: bool) -> Sequence[str]:
@@ -96,7 +121,7 @@ def may_have_body(labels: Labels) -> bool:
     """Return whether numbered landmarks could be the body, a part of it, or Holistic's."""
     count = len(labels.names)
     last = max(split_numbers(labels.names).values())
-    is_part = labels.format == MEDIAPIPE and NUM_HAND < last <= NUM_BODY
+    is_part = labels.format in (MEDIAPIPE, LIKE_MEDIAPIPE) and NUM_HAND < last <= NUM_BODY
     return is_part or count == NUM_BODY or count in HOLISTIC_COUNTS
 
 

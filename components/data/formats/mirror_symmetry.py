@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.formats.layouts import CLEARLY_SHORTER, FACE, measure_misfit
 from components.data.formats.penn_300w import FACE_FLIPS, FACE_NAMES
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 
@@ -19,16 +22,21 @@ LEFT_MARK = re.compile(r"(?i:left|(?<![a-z])l)|(?<=[a-z])L")
 Pairs = tuple[tuple[int, int], ...]
 
 
-def flip_pairs_from_names(names: Sequence[str], *, any_case: bool = False) -> Pairs:
+def flip_pairs_from_names(
+    names: Sequence[str], poses: Iterable[NDArray[Any]] = (), *, any_case: bool = False
+) -> Pairs:
     """Return the (left, right) pairs of keypoints that their names indicate, such as earL and earR.
 
-    68 keypoints are taken for those of a face, whatever their names.
+    The 68 points of a face get their pairs if they have the `FACE_NAMES`, or if the first of the
+    ``poses`` (J, 2) have the shape of one. No pose is read for another number of points.
 
     ``any_case`` also pairs names such as LEFT_WRIST. For ``fit``, `infer_mirroring` decides on
     those, and one that has begun can only go on with the same pairs.
     """
     if len(names) == len(FACE_NAMES):
-        return FACE_FLIPS
+        some = np.reshape(list(islice(poses, MAX_POSES)), (-1, len(names), 2))
+        if tuple(names) == FACE_NAMES or measure_misfit(some, FACE) < CLEARLY_SHORTER:
+            return FACE_FLIPS
     pairs: dict[int, int] = {}
     finders = (_find_by_markers, _find_in_any_case) if any_case else (_find_by_markers,)
     for find_partners in finders:

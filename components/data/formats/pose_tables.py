@@ -16,7 +16,7 @@ from itertools import count
 
 from components.data.formats.csv_tables import parse_table
 from components.data.formats.labels import Labels
-from components.data.formats.mediapipe import MEDIAPIPE, ZERO_SCORE, without_unset_scores
+from components.data.formats.mediapipe import ZERO_SCORE, name_format, without_unset_scores
 from components.data.formats.spreadsheet import (
     SCORE_TITLES,
     Row,
@@ -77,7 +77,7 @@ def read_pose_table(path: PathLike) -> Labels:
     if labels is None:
         labels = parse_table(_extend(table, new_titles, columns))
     labels = without_unset_scores(labels)
-    return replace(labels, format=MEDIAPIPE) if scores or has_depth else labels
+    return replace(labels, format=name_format(bool(scores) + has_depth) or labels.format)
 
 
 def _plan_wide(titles: Sequence[str]) -> tuple[list[str], NewColumns]:

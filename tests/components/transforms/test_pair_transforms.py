@@ -90,12 +90,6 @@ def test_names_tell_left_from_right(names, pairs):
     assert flip_pairs_from_names(names.split()) == pairs
 
 
-def test_68_points_are_a_face():
-    assert (36, 45) in flip_pairs_from_names(
-        [f"p{i}" for i in range(68)]
-    )  # the outer corners of the eyes
-
-
 @pytest.mark.parametrize("clockwise", [False, True])
 def test_poses_tell_which_points_of_an_eye_are_mirror_images(clockwise):
     rng = np.random.default_rng(0)
