@@ -120,6 +120,7 @@ def test_folders_named_like_the_packages_do_not_hide_an_editable_install(editabl
 def test_the_wheel_holds_the_packages_and_nothing_else(wheel):
     with zipfile.ZipFile(wheel) as archive:
         names = set(archive.namelist())
+        assert b"Import-Name: zoo" in archive.read("keypoint_zoo-0.11.0.dist-info/METADATA")
         entry_points = archive.read("keypoint_zoo-0.11.0.dist-info/entry_points.txt").decode()
     expected = {
         path.relative_to(ROOT).as_posix()
