@@ -10,6 +10,7 @@ from copy import deepcopy
 from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin
 
+from registry.conditions import find_ineffective
 from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
 from registry.roles import ROLES, Role
 from registry.typecheck import (
@@ -35,7 +36,8 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
             or the annotation of an argument; None allows anything.
 
     Raises:
-        ConfigError: unknown name, wrong role, unknown or missing argument, failing constructor.
+        ConfigError: unknown name, wrong role, unknown, missing or ineffective argument, failing
+            constructor.
     """
     if is_setting(cfg, slot):
         return deepcopy(cfg)
@@ -49,6 +51,11 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
                 for key, value in arguments.items()
             }
         check_arguments(cls, arguments, path, cfg["type"])
+        for name, condition in find_ineffective(cls, arguments).items():
+            raise ConfigError(
+                f"{path}: {cfg['type']}: {name} has no effect without {condition}. Set that, or "
+                f"leave {name} out."
+            )
         arguments = convert_sizes(cls, arguments, path, cfg["type"])
         kwargs = {
             key: build(value, f"{path}.{key}", get_slot(cls, key))

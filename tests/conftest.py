@@ -143,6 +143,13 @@ def prepared(release, tmp_path_factory):
 
 
 @pytest.fixture
+def offline(monkeypatch, tmp_path):
+    """No file of the Hub is cached, and none can be downloaded."""
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path / "empty_cache"))
+
+
+@pytest.fixture
 def register():
     """Return a function that registers a class until the test ends, and gives its config."""
     import registry

@@ -11,12 +11,14 @@ from components.ops.gaussians import circular, moments, positive_definite, spati
 from components.ops.grid import Grid
 from components.ops.image.isotropic import aspect_ratio, covariance_to_isotropic
 from components.ops.stats.calibration import mass_around
+from registry.conditions import only_with
 from registry.contract import Landmarks
 from registry.ports import HEATMAPS, Ports
 from registry.roles import BOTTLENECKS
 
 
 @BOTTLENECKS.register_module("bottlenecks/gaussian")
+@only_with("covariance='fixed'", lambda a: a.covariance == "fixed", "variance")
 class Gaussian(nn.Module):
     """Softmax, then mean and covariance.
 

@@ -13,12 +13,18 @@ from components.layers.blocks import init_xavier
 from components.layers.networks.additive_unet import AdditiveUNet
 from components.layers.networks.plain_unet import PlainUNet
 from components.ops.grid import at_least_float32
+from registry.conditions import only_with
 from registry.contract import Layers
 from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
 
 
 @COMPOSITORS.register_module("compositors/mask_blend")
+@only_with(
+    "mask_down_widths=None or background_down_widths=None",
+    lambda a: None in (a.mask_down_widths, a.background_down_widths),
+    "stem_width",
+)
 class MaskBlend(nn.Module):
     """x = m x_fg + (1 - m) x_bg, x_bg = BackgroundNet((1 - m') x'), masks from the drawn maps.
 

@@ -12,6 +12,7 @@ from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
 from components.data.sources.sampled_files import sample_files
+from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
 from registry.roles import DATASETS
@@ -21,6 +22,7 @@ SPLIT_VIDEOS = {"train": range(1, 11), "val": range(11, 16)}
 
 
 @DATASETS.register_module("datasets/bbc_pose")
+@only_with("split='train'", lambda a: a.split == "train", "pair_range")
 class BBCPose(MapStyleDataset):
     """The official release: frames cropped around their joints.
 

@@ -22,6 +22,7 @@ from components.data.generated.clips import SPLITS, GeneratedClips
 from components.data.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from components.visualization.text import title_strip
+from registry.conditions import only_with
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS
 from registry.type_aliases import Array
@@ -38,6 +39,7 @@ VIEWS = np.array([[(1, 0, 0), (0, -1, 0), (0, 0, 1)], [(0, 0, 1), (0, -1, 0), (-
 
 
 @DATASETS.register_module("datasets/figures")
+@only_with("poses", lambda a: a.poses, "up_axis", "joint_names")
 class Figures(GeneratedClips):
     """Dressed figures in the poses of motion capture, with exact keypoints, masks and identities.
 

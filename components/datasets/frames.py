@@ -16,6 +16,7 @@ from components.data.sources.file_frames import FileFrames
 from components.data.store.masked_backgrounds import MaskedBackgrounds
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
+from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.findings import warn, with_origin
 from registry.framing import Framing
@@ -27,6 +28,9 @@ MAX_CACHED_BACKGROUNDS = 512  # one per clip
 
 
 @DATASETS.register_module("datasets/frames")
+@only_with("labelled_only=True", lambda a: a.labelled_only, "fold", "exclude_fold")
+@only_with("fold=None", lambda a: not a.fold, "exclude_fold")
+@only_with("pair='clip'", lambda a: a.pair == "clip", "pair_range")
 class Frames(MapStyleDataset):
     """Pairs of frames of one clip, or single images.
 
@@ -60,7 +64,7 @@ class Frames(MapStyleDataset):
             than those below `root`; frames of a video are named `video/000012`, those of a
             prepared set `<clip>/<frame>`.
         strip: each image holds the square frames of a clip side by side. This and the following
-            arguments apply to files; a prepared set fixes them when it is created.
+            arguments up to `flip_pairs` apply to files; a prepared set fixes them when it is made.
         fit: "stretch", "pad" or "crop" to that size; `components/data/media/resize.py` maps
             points back.
         crop: (left, top, width, height) in original pixels, inside the image, cut out of every
@@ -70,6 +74,7 @@ class Frames(MapStyleDataset):
         edges: limbs, by keypoint name or position; if empty, those of the COCO file.
         flip_pairs: (left, right) keypoints, by name or position.
         cache_mb: memory for resized frames; if they do not fit, they are decoded at every access.
+            A prepared set takes at most 256.
         scene: also return the background of each frame. It follows the camera if the set has masks
             from a finder other than ``motion``. Otherwise it is the median of the clip: the camera
             must then be static, but the crop may follow the subject.
@@ -123,6 +128,9 @@ class Frames(MapStyleDataset):
                 "datasets/frames: pair='random' draws any frames of a clip. Leave out half and "
                 "labelled_only."
             )
+        for name, numbers in (("fold", fold), ("exclude_fold", exclude_fold)):
+            if numbers and not 0 <= numbers[0] < numbers[1]:
+                raise ValueError(f"datasets/frames: {name}={numbers} must be (k, n), 0 <= k < n.")
         self.image_size, self.pair, self._half = image_size, pair, half
         self._annotations = annotations
         self._backgrounds: OrderedDict[int, tuple[Background, Array]] | None = (
@@ -146,7 +154,7 @@ class Frames(MapStyleDataset):
                 )
             self._clips = FrameStore(
                 root, image_size, split=split, include=include, exclude=exclude,
-                annotations=annotations,
+                annotations=annotations, max_cache_bytes=cache_mb * 2**20,
             )  # fmt: skip
             for note in self._clips.label_notes or ():
                 warn(with_origin(note, "datasets/frames", "label_note"), stacklevel=2)

@@ -11,6 +11,7 @@ import numpy as np
 
 from components.data.formats.detect_format import read_poses
 from components.data.formats.labels import Labels, keypoint_indices
+from components.data.formats.mediapipe import has_other_shape
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.formats.skeleton_file import (
     SKELETON_FILE,
@@ -39,6 +40,8 @@ from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
 from registry.type_aliases import Array
 
+BOX_HEIGHT, BOX_SHIFT = (0.6, 0.9), 0.1
+
 
 @DATASETS.register_module("datasets/poses")
 class Poses(MapStyleDataset):
@@ -59,7 +62,8 @@ class Poses(MapStyleDataset):
             A skeleton image does not show left and right, so a regressor that learned both views
             would put both keypoints of a pair in their middle.
         fit: "image" keeps each pose where it is in its image; "box" gives it a random size and
-            position, as a prior for images of another dataset.
+            position, as a prior for images of another dataset. None is "image", except that it
+            refuses the arguments of a box, which "image" overrules in a config that inherits them.
         size: (width, height) of the images, for files that do not contain it.
         box_height: smallest and largest height of the box of a pose, as a fraction of the image
             height; a wide pose is scaled down to fit.
@@ -115,10 +119,10 @@ class Poses(MapStyleDataset):
         edges: tuple[tuple[str | int, ...], ...] = (),
         flip_pairs: tuple[tuple[str | int, ...], ...] = (),
         facing_camera: bool = False,
-        fit: str = "image",
+        fit: str | None = None,
         size: tuple[int, int] | None = None,
-        box_height: tuple[float, float] = (0.6, 0.9),
-        box_shift: float = 0.1,
+        box_height: tuple[float, float] = BOX_HEIGHT,
+        box_shift: float = BOX_SHIFT,
         center: tuple[float, float] = (0.0, 0.0),
         torso: tuple[str | int, ...] = (),
         seed: int = 0,
@@ -131,7 +135,7 @@ class Poses(MapStyleDataset):
         reframe: bool = True,
         keypoint_order: KeypointOrder = "auto",
     ) -> None:
-        if fit not in ("image", "box"):
+        if fit not in (None, "image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
         _check_choice("units", units, get_args(Units))
         _check_choice("keypoint_order", keypoint_order, get_args(KeypointOrder))
@@ -156,7 +160,7 @@ class Poses(MapStyleDataset):
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
         if skeleton is not None and not self.flip_pairs:
             self.flip_pairs = flip_pairs_from_names(
-                [body_parts[j] for j in selected], any_case=True
+                [body_parts[j] for j in selected], xy[:, selected], any_case=True
             )
         lateral = find_lateral(
             body_parts, [keypoint_indices(names, ends) for _, *ends in midpoints]
@@ -205,8 +209,20 @@ class Poses(MapStyleDataset):
                 f"datasets/poses: '{source}' does not contain the size of its images. "
                 "Set size=(width, height), or use fit='box'."
             )
+        is_given = {
+            "box_height": tuple(box_height) != BOX_HEIGHT,
+            "box_shift": box_shift != BOX_SHIFT,
+            "center": any(center),
+            "torso": torso,
+            "seed": seed,
+        }
+        if box is None and fit is None and (unused := list(filter(is_given.get, is_given))):
+            raise ValueError(
+                f"datasets/poses: {unused[0]} has no effect without fit='box'. Set that, or leave "
+                f"{unused[0]} out."
+            )
         if units == "auto":
-            remarks += describe_guess(pose_units, sizes, needs_places=fit == "image")
+            remarks += describe_guess(pose_units, sizes, needs_places=fit != "box")
         self._remarks = (*remarks, *reasons)
         self._reframes = reframe
         self._placement = Placement(xy, pose_units, sizes, y_up, box)
@@ -228,12 +244,15 @@ class Poses(MapStyleDataset):
     ) -> tuple[Labels, Array, dict[str, str]]:
         """Return the poses of all files, the units (N,) of each, and the names of kept numbers."""
         files = find_pose_files(sources, remarks)
-        tables = read_pose_files(files, lambda file: self._read(file, split), remarks)
+        tables = list(read_pose_files(files, lambda file: self._read(file, split), remarks))
         self.source_files = [file for file in files if file.is_file()]
         self._has_crops = all(is_prepared(f) and not FrameStore(f).has_whole_frames for f in files)
         parts, pose_units = {}, []
         meanings: dict[str, str] = {}
+        is_no_body = order == "auto" and has_other_shape([labels for _, labels in tables])
         for file, labels in tables:
+            if is_no_body:  # then its format is no sign of MediaPipe
+                labels = replace(labels, format="")
             own_units = units
             if units == "auto":
                 own_units = "pixels" if self._has_crops else guess_units(labels.xy)

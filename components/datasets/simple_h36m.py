@@ -12,6 +12,7 @@ from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.sampled_files import sample_files
+from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
 from registry.roles import DATASETS
@@ -56,6 +57,7 @@ JOINT_NAMES = (
 
 
 @DATASETS.register_module("datasets/simple_h36m")
+@only_with("pairs of split='train'", lambda a: a.split == "train" and a.role != "prior", "sampling")
 class SimpleH36M(MapStyleDataset):
     """The release of Zhang et al. 2018 as KeypointGAN splits it.
 

@@ -10,12 +10,14 @@ from torch import Tensor, nn
 from torch.func import functional_call
 
 from components.layers.conv import Conv2d
+from registry.conditions import only_with
 from registry.contract import Encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
 
 @ENCODERS.register_module("encoders/adapted")
+@only_with("num_maps", lambda a: a.num_maps is not None, "core_maps")
 class Adapted(nn.Module):
     """Keep the core's kernels W frozen, and learn a matrix A per layer that turns them into A W.
 

@@ -12,12 +12,14 @@ from torch import Tensor, nn
 from components.layers.warmup import Warmup
 from components.ops.grid import plane
 from components.ops.image.isotropic import aspect_ratio, to_isotropic
+from registry.conditions import only_with
 from registry.contract import Encoding, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
 
 @ENCODERS.register_module("encoders/anchored")
+@only_with("anchors=None", lambda a: a.anchors is None, "radius")
 class Anchored(nn.Module):
     """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that can fade.
 

@@ -14,12 +14,14 @@ from components.layers.networks.additive_unet import AdditiveUNet
 from components.layers.networks.plain_unet import PlainUNet
 from components.ops.image.rescale import resize
 from components.ops.part_pooling import pool_parts
+from registry.conditions import only_with
 from registry.contract import Encoding, Pose, need
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
 
 
 @ENCODERS.register_module("encoders/part_appearance")
+@only_with("down_widths=None", lambda a: a.down_widths is None, "stem_width")
 class PartAppearance(nn.Module):
     """One-level U-Net over the source's part maps and pose features or pixels, pooled per part.
 

@@ -10,12 +10,14 @@ from torch import Tensor, nn
 from components.layers.blocks import init_xavier
 from components.layers.networks.additive_unet import AdditiveUNet
 from components.layers.networks.plain_unet import PlainUNet
+from registry.conditions import only_with
 from registry.contract import Encoding
 from registry.ports import Port, Ports, Sizes
 from registry.roles import ENCODERS
 
 
 @ENCODERS.register_module("encoders/unet")
+@only_with("down_widths=None", lambda a: a.down_widths is None, "stem_width")
 class UNet(nn.Module):
     """U-Net of four levels down and three up.
 

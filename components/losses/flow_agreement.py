@@ -11,11 +11,13 @@ from components.layers.pretrained.raft import Raft
 from components.layers.warmup import Warmup
 from components.ops.flow import windows
 from components.ops.grid import at_least_float32, plane
+from registry.conditions import only_with
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
 
 @LOSSES.register_module("losses/flow_agreement")
+@only_with("weights", lambda a: a.weights, "network", "updates")
 class FlowAgreement(nn.Module):
     """weight * sum over landmarks of |W_k (flow of the render - flow of the driving image)|_1.
 

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 
 from components.metrics._base import ImageScore
 from components.ops.backend.float64 import to_float64
+from registry.conditions import only_with
 from registry.contract import Encoding, as_encoding
 from registry.io.checkpoint import load, load_submodule
 from registry.protocols import Encoder
@@ -19,6 +20,7 @@ Moments = tuple[int, Any, Any]
 
 
 @METRICS.register_module("metrics/embedding_distance")
+@only_with("a checkpoint as weights", lambda a: a.weights != "own", "submodule")
 class EmbeddingDistance(ImageScore):
     """Squared distance of embeddings, as in the official script, mean over frames.
 

@@ -20,11 +20,13 @@ from components.ops.image.isotropic import (
     to_isotropic,
 )
 from components.ops.warp import warp
+from registry.conditions import only_with
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
 
 @MOTIONS.register_module("motions/dense_motion")
+@only_with("dropout", lambda a: a.dropout, "dropout_until")
 class DenseMotion(nn.Module):
     """Combine the motions of all landmarks and of a static background with an hourglass's weights.
 

@@ -11,10 +11,12 @@ from components.layers import recurrent
 from components.layers.condition import Condition, add_condition
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
+from registry.conditions import only_with
 from registry.roles import PREDICTORS
 
 
 @PREDICTORS.register_module("predictors/gru")
+@only_with("condition_key", lambda a: a.condition_key, "condition_values")
 class Gru(nn.Module):
     """Context states, then zeros in; absolute states out, so the hidden state drives the motion.
 

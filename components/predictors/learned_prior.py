@@ -13,12 +13,14 @@ from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
 from components.ops.latent_noise import kl_divergence
+from registry.conditions import only_with
 from registry.roles import PREDICTORS
 
 MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude
 
 
 @PREDICTORS.register_module("predictors/learned_prior")
+@only_with("condition_key", lambda a: a.condition_key, "condition_values")
 class LearnedPrior(nn.Module):
     """An LSTM gets the last state and a latent vector, and returns the next change.
 

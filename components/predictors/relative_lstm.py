@@ -14,6 +14,7 @@ from components.ops.backend.transfer import constant
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import StateType
 from components.ops.regions import weighted_mean, weighted_median
+from registry.conditions import only_with
 from registry.roles import PREDICTORS
 
 # Lengths are in units of the subject's size: the root mean square distance from its centre.
@@ -25,6 +26,7 @@ TRAVELLING = 0.02  # per frame; a slower body is held in its place
 
 
 @PREDICTORS.register_module("predictors/relative_lstm")
+@only_with("condition_key", lambda a: a.condition_key, "condition_values")
 class RelativeLstm(nn.Module):
     """Read poses and velocities relative to the body, then predict its path and the poses along it.
 

@@ -15,6 +15,7 @@ from components.layers.instance_norm import InstanceNorm
 from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.latent_noise import kl_divergence
+from registry.conditions import only_with
 from registry.roles import PREDICTORS
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ Memory = list[tuple[Tensor, Tensor] | None]
 
 
 @PREDICTORS.register_module("predictors/savp")
+@only_with("latent", lambda a: a.latent, "posterior_width")
 class Savp(nn.Module):
     """A U-Net of convolutional LSTMs predicts kernels, new pixels and compositing masks.
 

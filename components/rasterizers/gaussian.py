@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 from components.ops.gaussians import circular, draw_gaussians, normalise
 from components.ops.grid import Grid
+from registry.conditions import only_with
 from registry.contract import Landmarks
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.ports import Port, Ports, one_per_landmark
@@ -15,6 +16,7 @@ from registry.roles import RASTERIZERS
 
 
 @RASTERIZERS.register_module("rasterizers/gaussian")
+@only_with("map_size=None", lambda a: not a.map_size, "stride")
 class Gaussian(nn.Module):
     """Draw landmarks as maps with value 1 at each mean.
 

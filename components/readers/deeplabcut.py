@@ -19,12 +19,14 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.moved_files import locate_files
 from components.data.subjects.find import MOTION_FINDER
 from components.readers.video import Video
+from registry.conditions import only_with
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
 from registry.roles import DETECTORS, READERS
 
 
 @READERS.register_module("readers/deeplabcut")
+@only_with("autocrop=True", lambda a: a.autocrop, "crop_scale")
 class DeepLabCut:
     """Cropped to the subject, as by `prepare video`; splits "train" (videos) and "labelled".
 

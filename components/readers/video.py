@@ -44,6 +44,7 @@ from components.data.subjects.find import (
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
 from components.data.subjects.selection import divide_selection
+from registry.conditions import only_with
 from registry.errors import OptionError
 from registry.findings import with_origin
 from registry.io.folders import LeftOut
@@ -67,6 +68,8 @@ class _Search(NamedTuple):
 
 
 @READERS.register_module("readers/video")
+@only_with("autocrop=True", lambda a: a.autocrop, "crop_scale")
+@only_with("annotations", lambda a: a.annotations, "predictions")
 class Video:
     """One clip per tracked subject, while it is visible; without `autocrop`, one per recording.
 

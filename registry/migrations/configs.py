@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
+from registry.conditions import find_ineffective
 from registry.config.sections import SECTIONS
 from registry.migrations.defaults import with_former_defaults
 from registry.migrations.renames import ARGUMENTS, COMPONENTS, VARIABLES
@@ -68,7 +69,13 @@ def migrate_components(
     node = {ARGUMENTS.get(name, {}).get(key, key): value for key, value in node.items()}
     node = ADAPTERS[name](node) if name in ADAPTERS else node
     role, slash, _ = name.partition("/")
-    return with_former_defaults(name, node, release) if slash and role in roles else node
+    if not (slash and role in roles):
+        return node
+    node = with_former_defaults(name, node, release)
+    # arguments without an effect were accepted before 0.11.0
+    is_known = name in ROLES[role].built_in()
+    ineffective = find_ineffective(ROLES[role].get(name), node) if is_known else {}
+    return {key: value for key, value in node.items() if key not in ineffective}
 
 
 def parse_release(note: object) -> str | None:

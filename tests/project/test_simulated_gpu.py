@@ -336,7 +336,7 @@ def test_benchmark_serves_steps(gpus, tmp_path):
 
 def without_the_hub(patch, *args):
     patch.setattr("zoo.cli.machine_check._check_hub", lambda: ("note", "not asked"))
-    patch.setattr("zoo.cli.machine_check.BACKBONES", {})
+    patch.setattr("zoo.cli.machine_check.COMMITS", {})
     command(patch, *args)
 
 

@@ -64,7 +64,8 @@ def score_without_labels(
     if split == "train" and dataset_cfg.get(
         "labelled_only"
     ):  # labelled frames are rarely consecutive
-        dataset = build({**dataset_cfg, "labelled_only": False}, "data.train", "datasets")
+        every_frame = {k: v for k, v in dataset_cfg.items() if k not in ("fold", "exclude_fold")}
+        dataset = build({**every_frame, "labelled_only": False}, "data.train", "datasets")
     eval_datasets.replace("test", _FrameGroups(dataset))
     eval_cfg = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device

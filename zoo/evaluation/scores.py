@@ -112,6 +112,8 @@ def evaluate(
     """
     scored: Any = ref
     is_for_model = any((config, data, without_labels, protocol, landmark_cache))
+    if launcher != "none" and (clip is not None or labels is not None or predictions):
+        raise UsageError("--launcher shares the scoring of a model. Leave it out.")
     if clip is not None:
         if is_for_model or predictions or options or labels is not None or sigmas is not None:
             raise UsageError("--clip takes an animation, with --picture and --judge alone.")
@@ -119,6 +121,8 @@ def evaluate(
     if picture is not None or judge is not None or _is_video(ref):
         raise UsageError("To score an animation, give the clip that it should equal: --clip FILE.")
     if labels is not None:
+        if device is not None:
+            raise UsageError("--labels runs no model, so it takes no --device.")
         if is_for_model or predictions or options:
             raise UsageError("--labels takes predicted keypoints, with --sigmas alone.")
         return _score_keypoints(scored, labels, sigmas)

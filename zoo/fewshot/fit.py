@@ -15,7 +15,6 @@ from components.data.store.reader import FrameStore
 from registry.advice import public_function
 from registry.config.options import parse_options
 from registry.errors import ConfigError
-from registry.findings import Finding
 from registry.framing import unwrap_node
 from registry.io import provenance
 from registry.io.folders import claim_folder
@@ -165,15 +164,16 @@ def _fit(
             "Label more, or leave it out."
         )
     unused = sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)
-    if unused and is_tested and not recipe.is_student:
-        message = f"{{option}} has no effect with {MIN_LABELLED_FRAMES} or more labels."
-        write_line(Finding("unused_option", message, "note", option=unused[0]))
+    has_begun = settings.has_begun(out)  # it must then be repeated with the same options
+    if unused and is_tested and not recipe.is_student and not has_begun:
+        raise ConfigError(
+            f"{unused[0]} has no effect with {MIN_LABELLED_FRAMES} or more labels. Leave it out."
+        )
     initial_sizes = None
     if init is not None and initial is not None:
         initial_sizes = warm_start.initial_options(initial, init, recipe, store)
     if model is not None:
         load_landmark_model(model)  # a wrong one is refused before anything is trained
-    has_begun = settings.has_begun(out)
     has_backbone = settings.begin(recipe, out, store, initial)
     known = set() if init is None else warm_start.learned_frames(init)
     if not is_tested:

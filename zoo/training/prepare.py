@@ -21,7 +21,7 @@ from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.build import build
 from registry.errors import ConfigError
-from registry.findings import Finding, as_finding, show
+from registry.findings import Finding, as_finding
 from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
 from registry.runtime.allocator import release_freed_memory
@@ -170,6 +170,9 @@ def prepare(
     if reader in NATIVE_DATASETS:
         from components.data.sources.native_datasets import link_native_dataset
 
+        given = {"size": size, "fit": fit != "stretch", "set": options, "device": device}
+        for name in filter(given.get, given):
+            raise UsageError(f"prepare {reader} only links the dataset, so it takes no --{name}.")
         prepared = PreparedSet(folder, summary=link_native_dataset(reader, inputs[0], folder))
     else:
         arguments = to_plain(dict(options or {}))
@@ -231,8 +234,7 @@ def _add_search(
     if chosen := finder or set_finder:
         arguments["finder"] = finder_config(chosen)
         if set_finder and finder_config(set_finder) != arguments["finder"]:
-            message = "--set finder=... is ignored, since --finder {finder} is given too."
-            show(Finding("ignored_option", message, option="--set finder", finder=finder))
+            raise UsageError("--finder and --set both name a finder. Leave out one.")
     if masks is not None:
         if "finder" in arguments:
             raise UsageError("--masks and --finder both give the masks. Leave out one.")

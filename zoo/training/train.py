@@ -133,6 +133,8 @@ def train(
         >>> tracks = zoo.predict(run, "clip.mp4")  # doctest: +SKIP
     """
     check_data_choice(data, rehearse)
+    if rehearse and download:
+        raise ConfigError("--rehearse needs no dataset, so it takes no --download. Leave out one.")
     options = {**plain_options(options), **({"train.amp": True} if amp else {})}
     cfg = load_config(config, options, data=data)
     folder = choose_work_dir(cfg, work_dir, bool(rehearse))

@@ -18,7 +18,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import Labels, make_labels
+from components.data.formats.labels import MISSING, Labels, make_labels
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.media.bit_depth import sample_indices
 from components.data.media.files import is_video
@@ -79,6 +79,7 @@ class FrameStore:
         annotations: file of keypoints, in original pixels, that replace those in the set;
             its images are named ``<clip>/<frame>``, and may have several instances each.
         cache: keep the decoded images in memory if all of them fit.
+        max_cache_bytes: the memory for that, of which at most `MAX_CACHE_BYTES` are used.
 
     Attributes:
         about: the set's metadata, by key.
@@ -100,9 +101,10 @@ class FrameStore:
         exclude: Sequence[str] = (),
         annotations: str | None = None,
         cache: bool = True,
+        max_cache_bytes: int = MAX_CACHE_BYTES,
     ) -> None:
         self.root, self.image_size = Path(root), image_size
-        self._use_cache = cache
+        self._cache_bytes = min(max_cache_bytes, MAX_CACHE_BYTES) if cache else 0
         self._database: sqlite3.Connection | None = None
         self._pid = -1
         self._image_cache: dict[int, Array] = {}  # images by number
@@ -114,7 +116,9 @@ class FrameStore:
         self.keypoint_names = tuple(self.about["names"])
         self.edges = tuple((a, b) for a, b in self.about["edges"])
         flip_pairs = tuple((a, b) for a, b in self.about["flip_pairs"])
-        self.flip_pairs = flip_pairs or flip_pairs_from_names(self.keypoint_names)
+        self.flip_pairs = flip_pairs or flip_pairs_from_names(
+            self.keypoint_names, self._iter_poses()
+        )
         conditions, values = ["1"], list[str]()
         if split is not None:
             splits = [split] if isinstance(split, str) else list(split)
@@ -146,6 +150,12 @@ class FrameStore:
         self.label_notes: list[str] | None = None
         if annotations:
             self._annotate(annotations)
+
+    def _iter_poses(self) -> Iterator[Array]:
+        """Yield the stored poses (J, 2) of all splits, in pixels, with NaN for missing points."""
+        for (points,) in self._query("SELECT points FROM frames WHERE points IS NOT NULL"):
+            rows = np.array(json.loads(points), np.float64).reshape(-1, 3)
+            yield np.where(rows[:, 2:] > MISSING, rows[:, :2], np.nan)
 
     def _has_match(self, pattern: str) -> bool:
         query = "SELECT 1 FROM clips WHERE name GLOB ? LIMIT 1"
@@ -182,7 +192,7 @@ class FrameStore:
         first = self._clips["first"].tolist()
         self._labels = labels, {first[clip] + t: rows for (clip, t), rows in rows_by_view.items()}
         self.keypoint_names, self.edges = labels.names, labels.edges
-        self.flip_pairs = flip_pairs_from_names(labels.names)
+        self.flip_pairs = flip_pairs_from_names(labels.names, labels.xy)
 
     @property
     def crop_scale(self) -> float | None:
@@ -397,13 +407,9 @@ class FrameStore:
 
     @cached_property
     def _fits_cache(self) -> bool:
-        """Whether decoded images are cached: if all of them fit into `MAX_CACHE_BYTES`."""
-        return (
-            self._use_cache
-            and 0
-            < int(self.lengths.sum()) * 3 * math.prod(as_pair(self.image_size))
-            <= MAX_CACHE_BYTES
-        )
+        """Whether decoded images are cached: if all of them fit."""
+        num_bytes = int(self.lengths.sum()) * 3 * math.prod(as_pair(self.image_size))
+        return 0 < num_bytes <= self._cache_bytes
 
     def _decode(self, clip: int, t: int) -> Array:
         number = int(self._clips["first"][clip]) + t

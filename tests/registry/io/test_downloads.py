@@ -2,6 +2,8 @@
 
 import pytest
 
+from components.layers.pretrained.backbone import parse_hub_weights
+from registry.io import hub_models
 from registry.io.downloads import MissingWeightsError, hub_file
 from tests.support.cases import for_each
 from tests.support.hub_client import use_hub
@@ -47,7 +49,9 @@ def test_a_server_error_on_the_file_itself_does_not_cost_it(hub, waits):
 def test_a_lasting_refusal_ends_with_the_way_to_fetch_the_file_elsewhere(hub, waits):
     commit = hub.commit(REPO, {FILE: b"weights"})
     hub.fault("/resolve/", times=100, status=429)
-    with pytest.raises(MissingWeightsError, match=f"hf download {REPO} {FILE} --revision {commit}"):
+    with pytest.raises(
+        MissingWeightsError, match=f"hf download {REPO} .*{FILE} --revision {commit}"
+    ):
         hub_file(REPO, commit, FILE)
     assert waits == [1, 2, 4, 8, 8]
 
@@ -63,3 +67,13 @@ def test_a_file_that_does_not_exist_is_asked_for_once(hub, waits):
     with pytest.raises(MissingWeightsError):
         hub_file(REPO, hub.commit(REPO, {}), FILE)
     assert (len(hub.requests("/resolve/")), waits) == (1, [])
+
+
+def test_a_name_without_a_revision_finds_the_file_of_a_package(hub, monkeypatch):
+    commit = hub.commit(REPO, {FILE: b"weights"})
+    monkeypatch.setitem(hub_models.COMMITS, REPO, commit)
+    file = hub_file(REPO, commit, FILE)  # as a package pins it
+    hub.commit(REPO, {FILE: b"later"})
+    assert hub_file(*parse_hub_weights(f"hf:{REPO}@main"), FILE).read_bytes() == b"later"
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    assert hub_file(*parse_hub_weights(f"hf:{REPO}"), FILE) == file

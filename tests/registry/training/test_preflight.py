@@ -22,6 +22,7 @@ from registry.io import downloads
 from tests.support.runs import check_inputs
 from tests.support.tiny import discovery
 from tests.support.tiny.timm_backbone import timm_config
+from zoo.cli import main
 
 
 @pytest.fixture(autouse=True)
@@ -179,3 +180,14 @@ def test_the_training_images_are_indexed_once_although_they_are_checked_first(
     options = discovery.options(discovery.write_photographs(tmp_path / "images", range(8)))
     train(load_config("discovery_frames", options | changes), tmp_path / "run")
     assert len(calls) == 1
+
+
+@pytest.mark.usefixtures("offline")
+def test_a_loss_without_its_weights_gets_no_random_ones(tmp_path, capsys):
+    words = ["train", "imm_video", "--rehearse", "--work-dir", str(tmp_path / "run")]
+    assert main(words) == 2
+    said = capsys.readouterr().err
+    assert (
+        "`hf download timm/resnet18.a1_in1k config.json model.safetensors --revision 491b" in said
+    )
+    assert "--cfg-options losses.perceptual.weights=random" in said

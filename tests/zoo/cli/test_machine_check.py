@@ -1,6 +1,7 @@
 """`doctor` on this machine, with a Hub on the loopback."""
 
 import json
+import os
 import re
 
 import numpy as np
@@ -8,7 +9,9 @@ import pytest
 import torch
 from safetensors.numpy import save
 
+from components.detectors.tracked import DETR, SAM2_TINY
 from registry.io.downloads import hub_file
+from registry.io.hub_models import COMMITS, download_command, split_revision
 from tests.support.cases import for_each
 from tests.support.hub_client import use_hub
 from tests.support.hub_server import serve, unreachable
@@ -16,7 +19,7 @@ from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
 from zoo.cli import machine_check
 from zoo.cli.app import main
-from zoo.cli.machine_check import BACKBONES, check_machine, redact
+from zoo.cli.machine_check import check_machine, redact
 
 REPO, FILE = "acme/backbone", "model.safetensors"
 
@@ -30,7 +33,7 @@ def hub(tmp_path, monkeypatch):
     with serve(tmp_path / "server", xet=False) as hub:
         use_hub(monkeypatch, hub.url, tmp_path / "carol" / "cache")
         hub.commit(REPO, {FILE: save({"weight": np.ones(100)})})
-        monkeypatch.setattr(machine_check, "BACKBONES", {REPO: None})
+        monkeypatch.setattr(machine_check, "COMMITS", {REPO: None})
         yield hub
 
 
@@ -129,4 +132,32 @@ def test_what_is_private_is_left_out(text, expected, monkeypatch):
 def test_the_backbones_are_those_of_the_shipped_configs():
     texts = [file.read_text("utf-8") for file in (ROOT / "configs").glob("*.py")]
     used = {name for text in texts for name in re.findall(r'"hf:(.+?)"', text)}
-    assert used == {"@".join(filter(None, item)) for item in BACKBONES.items()}
+    used |= {DETR.removeprefix("hf:"), SAM2_TINY.removeprefix("hf:")}
+    assert set(map(split_revision, used)) == set(COMMITS.items())
+    guide = (ROOT / "docs/guides/troubleshooting.md").read_text("utf-8").splitlines()
+    assert {download_command(*item) for item in COMMITS.items()} <= set(guide)
+
+
+@pytest.mark.parametrize(
+    ("library", "ours", "own"),
+    [
+        ("OpenCV", "opencv-python", "opencv-contrib-python-headless"),
+        ("ONNX Runtime", "onnxruntime", "onnxruntime-gpu"),
+    ],
+)
+def test_an_overwritten_build_gets_the_line_that_restores_it(
+    library, ours, own, tmp_path, monkeypatch
+):
+    def check_with(name, version):
+        folder = tmp_path / f"{name.replace('-', '_')}-{version}.dist-info"
+        folder.mkdir()
+        (folder / "METADATA").write_text(f"Name: {name}\nVersion: {version}\n")
+        os.utime(tmp_path, (0, len(list(tmp_path.iterdir()))))  # listings are cached by this time
+        with monkeypatch.context() as patch:
+            patch.setattr("sys.path", [str(tmp_path)])
+            return machine_check._check_builds(library)
+
+    assert check_with(own, "4.1") == ("ok", f"{own} 4.1")
+    status, text = check_with(ours, "5.0")
+    assert status == "note"
+    assert text.endswith(f"`pip install --force-reinstall --no-deps {own}==4.1`")

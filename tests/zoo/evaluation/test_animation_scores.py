@@ -93,16 +93,15 @@ def test_a_config_names_its_judge(clip):
     assert JUDGE in row["unit"]
 
 
-def test_a_run_without_the_judges_backbone_loses_only_that_score(monkeypatch, capsys):
+def test_a_judge_without_its_backbone_ends_the_scoring(monkeypatch):
     def load(ref, device):
         raise FileNotFoundError("the backbone is not in the cache")
 
     monkeypatch.setattr("zoo.evaluation.judge.load", load)
     node = registry.load_config("fomm_vox_flow")["evaluate"]["metrics"]["akd"]
     metric, images = registry.build(node, "evaluate.metrics.akd", "metrics"), torch.ones(2, 3, 8, 8)
-    metric.update(Outputs(render=images), Batch(target=images))
-    assert np.isnan(metric.compute()["value"])
-    assert "AKD is not scored: the backbone is not in the cache" in capsys.readouterr().err
+    with pytest.raises(FileNotFoundError, match="not in the cache"):
+        metric.update(Outputs(render=images), Batch(target=images))
 
 
 def test_the_detector_of_a_child_config_replaces_the_inherited_judge(tmp_path):

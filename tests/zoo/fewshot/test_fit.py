@@ -455,13 +455,11 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
         session.set_points(clip, t, page_points(session, clip, t))
     monkeypatch.setattr("zoo.fewshot.training.pseudo_labels.MIN_MASS", 0.0)
     monkeypatch.setattr("zoo.fewshot.detection.crops.MIN_DETECTION_SCORE", 0.0)
-    # a backbone that the user has asked for is never left out
-    assert main(["fit", str(data), "--out", str(out), *TINY_ARGS]) == 2
+    assert main(["fit", str(data), "--out", str(out), *SMALL_ARGS]) == 2
     assert "the Hub cannot be reached" in capsys.readouterr().err
-    assert main(["fit", str(data), "--out", str(out), *SMALL_ARGS]) == 0
+    args = ["fit", str(data), "--out", str(out), *SMALL_ARGS, "model.feature_encoder=None"]
+    assert main(args) == 0
     said = capsys.readouterr()
-    assert "the Hub cannot be reached" in said.err
-    assert "training from scratch" in said.err
     assert "whole recordings were held out" in said.out
     assert zoo.load(out).feature_encoder is None
     for run, recordings in (

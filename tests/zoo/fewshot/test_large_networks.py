@@ -75,7 +75,8 @@ def test_larger_networks_need_many_photographs_and_time(monkeypatch):
         raise ConfigError("large_encoder") from MissingWeightsError("no network")
 
     large = {"type": "encoders/pretrained_unet"}
-    assert chosen(download=offline) == {"width": 24}
+    with pytest.raises(MissingWeightsError, match=r"no network.*large_encoder=None"):
+        chosen(download=offline)
     assert chosen()["model.encoder"] == large
     assert chosen(150) == chosen(is_filmed=True) == chosen(has_backbone=False) == {"width": 24}
     assert chosen(scale=10) == {}

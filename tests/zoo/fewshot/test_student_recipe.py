@@ -25,7 +25,6 @@ from tests.support.tiny.students import (
     save_clip,
 )
 from zoo.cli import main
-from zoo.fewshot import settings
 from zoo.fewshot.evaluation import conclusion
 from zoo.fewshot.labels.next_frame import least_confident
 from zoo.fewshot.labels.propagation import _has_turned
@@ -68,7 +67,6 @@ def data(tmp_path_factory):
 
 @pytest.fixture
 def choose(data, tmp_path, monkeypatch):
-    monkeypatch.setattr(settings, "try_to_build", lambda node: (None, None))
 
     def run(options=(), initial=None, plan=None, root=data, offset=EYE):
         labels = write_labels(tmp_path / "labels.csv", [3], offset)
@@ -100,10 +98,15 @@ def test_a_folder_a_plan_and_an_initial_model_keep_their_kind(choose, tmp_path):
     assert choose() == ENSEMBLE
 
 
-def test_without_its_weights_the_ensemble_is_announced(choose, monkeypatch, capsys):
-    monkeypatch.setattr(settings, "try_to_build", lambda _: (None, MissingWeightsError("offline")))
-    assert choose() == ENSEMBLE
-    assert "in place of a student: offline" in capsys.readouterr().err
+@pytest.mark.usefixtures("offline")
+@pytest.mark.parametrize(("config", "name"), [(None, "timm/mobilenetv4"), (ENSEMBLE, "facebook/")])
+def test_a_missing_backbone_ends_fit_before_any_training(data, tmp_path, config, name):
+    labels = write_labels(tmp_path / "labels.csv", [3])
+    with pytest.raises(
+        MissingWeightsError, match=f"hf download {name}.* --revision .*feature_encoder"
+    ):
+        zoo.fit(data, tmp_path / "out", labels=labels, config=config)
+    assert not (tmp_path / "out").exists()
 
 
 def test_a_student_refuses_labels_that_it_would_leave_out(data, tmp_path):

@@ -10,7 +10,6 @@ from components.data.media.video_writer import write_video
 from components.datasets.simple_h36m import JOINT_NAMES
 from registry import build, load_config
 from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError
 from tests.support.runs import SHORTEST, write_config
 from zoo.cli import main
 from zoo.training import rehearsal
@@ -40,14 +39,9 @@ def test_the_prior_has_the_joints_of_the_dataset():
     assert sorted(upwards, key=height.get) == list(upwards)
 
 
-def test_a_vgg_that_cannot_be_downloaded_is_replaced_aloud(monkeypatch, capsys):
-    def offline(*_):
-        raise ConfigError("losses.perceptual") from MissingWeightsError("no network")
-
-    monkeypatch.setattr(rehearsal, "build", offline)
-    loss = rehearsal_config(load_config("factorized_bbc"), None)["losses"]["perceptual"]
-    assert (loss["backbone"], loss["weights"]) == ("vgg16", "hf:timm/vgg16.tv_in1k")
-    assert "takes VGG-16 from" in capsys.readouterr().err
+def test_the_loss_keeps_its_network():
+    cfg = load_config("factorized_bbc")
+    assert rehearsal_config(cfg, None)["losses"] == cfg["losses"]
 
 
 def test_the_time_of_the_real_run_follows_from_the_usual_step():

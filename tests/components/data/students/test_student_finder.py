@@ -132,16 +132,17 @@ def test_a_short_recording_gets_the_answer_of_tracked(frames):
     np.testing.assert_array_equal(read_masks(found), read_masks(expected))
 
 
-@pytest.mark.parametrize(
-    ("subject", "reason"), [("all", "only one subject"), (BOX, "cannot be downloaded")]
-)
-def test_the_fallback_is_announced(frames, subject, reason, monkeypatch, capsys, tmp_path):
-    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
-    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path))
-    found = find(frames[:12], Student(min_seconds=0.5), subject)
+def test_several_subjects_are_left_to_tracked_aloud(frames, capsys):
+    found = find(frames[:12], Student(min_seconds=0.5), "all")
     assert found.finder == "detectors/tracked"
-    assert reason in notes(found)["student_unavailable"]
-    assert reason in capsys.readouterr().err
+    assert "only one subject" in notes(found)["student_unavailable"]
+    assert "only one subject" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("offline")
+def test_a_student_without_its_weights_is_not_replaced(frames):
+    with pytest.raises(ValueError, match=r"hf download timm/mobilenetv4.*--finder motion"):
+        find(frames[:12], Student(min_seconds=0.5), BOX)
 
 
 @pytest.mark.slow

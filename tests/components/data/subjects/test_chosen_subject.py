@@ -18,7 +18,6 @@ from components.detectors.features import Features
 from components.detectors.motion import Motion
 from components.detectors.tracked import Tracked
 from components.layers.pretrained.object_detector import Detection
-from registry.errors import ConfigError
 from registry.subjects import UNKNOWN, Mask
 from tests.components.data.subjects.test_tracked import (
     DOG,
@@ -86,12 +85,6 @@ def test_a_class_is_one_subject_in_all_shots():
 def test_a_class_that_cannot_be_taken_is_refused(subject, finder, message):
     with pytest.raises(ValueError, match=message):
         find(scene(DOG, OWNER), subject, finder())
-
-
-def test_a_class_is_refused_without_the_weights(monkeypatch):
-    monkeypatch.setattr(Tracked, "_has_weights", False)
-    with pytest.raises(ConfigError, match="a class needs DETR"):
-        find(scene(DOG), "dog")
 
 
 def test_a_misspelt_class_can_be_corrected(tmp_path, capsys):

@@ -12,7 +12,6 @@ from components.data.subjects.footage import Footage
 from components.detectors.auto import Auto
 from components.detectors.features import Features
 from components.detectors.sam2 import Sam2
-from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
 from tests.support.tiny.handheld import BLUE, ColourFinder, RedFinder, shot
@@ -150,15 +149,6 @@ def test_a_subject_that_stands_still_before_a_static_camera_is_found():
     assert ious(find(frames), masks).min() > 0.8
 
 
-def test_without_the_weights_motion_serves_with_a_warning(tmp_path):
-    finder = Auto(moving=Features(weights=str(tmp_path / "absent.safetensors")))
-    found = find(shot()[0], finder)
-    assert found.finder == "detectors/motion"
-    assert any("warning: detectors/features would find" in note.line for note in found.notes)
-    with pytest.raises(ConfigError, match="no weights"):
-        find(shot(4)[0], finder, subject="80,48")
-
-
 @pytest.mark.parametrize(
     ("subject", "message"),
     [
@@ -200,27 +190,10 @@ def test_dinov2_finds_the_subject_and_sam_draws_it():
     assert ious(found, masks).min() > 0.8
 
 
-@pytest.mark.parametrize(("gain", "code"), [(1, "static_crop"), (4, "unreliable_motion")])
-def test_a_finder_without_its_weights_is_not_advised(tmp_path, gain, code):
-    frames = [np.clip(gain * (f - f.mean()) + 128, 0, 255).astype(np.uint8) for f in shot()[0]]
+def test_a_finder_without_its_weights_is_not_replaced(tmp_path):
     finder = Auto(moving=Features(weights=str(tmp_path / "absent.safetensors")))
-    notes = find(frames, finder).notes
-    assert code in [getattr(note, "code", "") for note in notes]
-    assert not any("--finder features" in note for note in notes)
-
-
-def test_a_failed_download_is_not_repeated_for_each_recording():
-    attempts = []
-
-    class Offline:
-        def find(self, footage):
-            attempts.append(footage)
-            raise MissingWeightsError("offline")
-
-    finder = Auto(moving=Offline())
-    for _ in range(2):
-        assert any("cannot be downloaded" in note for note in find(shot(6)[0], finder).notes)
-    assert len(attempts) == 1
+    with pytest.raises(MissingWeightsError, match=r"absent\.safetensors.*--finder motion"):
+        find(shot(6)[0], finder)
 
 
 def test_a_picture_goes_to_the_finder_that_was_configured_for_its_video():

@@ -13,7 +13,6 @@ import zoo
 from components.data.store.contact_sheets import OUTLINE_COLOUR
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
-from components.detectors.tracked import Tracked
 from components.diagnostics.landmarks import measure_landmarks
 from components.diagnostics.pose_scores import compare_with_mask
 from components.encoders.feature_head import FeatureHead
@@ -47,7 +46,6 @@ def clip(tmp_path):
 
 @pytest.fixture
 def no_download(monkeypatch):
-    monkeypatch.setattr(Tracked, "_has_weights", False)
     monkeypatch.setattr("components.detectors.features.Features._backbone", ColourBackbone())
 
 
@@ -82,7 +80,7 @@ def test_a_set_of_an_earlier_release_keeps_its_crops_when_the_command_is_repeate
 @pytest.mark.slow
 @pytest.mark.usefixtures("no_download")
 def test_a_set_names_the_finder_that_was_chosen_for_it(clip):
-    assert FrameStore(prepare(clip), 8).describe_framing()["finder"] == {
+    assert FrameStore(prepare(clip, "--finder", "auto"), 8).describe_framing()["finder"] == {
         "type": "detectors/features"
     }
 
@@ -92,10 +90,10 @@ def test_a_set_names_the_finder_that_was_chosen_for_it(clip):
 def test_a_label_beside_the_subject_does_not_change_the_finder_of_a_repeated_command(clip):
     labels = clip.with_name("labels.csv")
     labels.write_text("file,a_x,a_y,b_x,b_y\n002.png,78,48,95,50\n005.png,5,6,20,12\n")
-    out = prepare(clip, "--set", f"annotations={labels}")
+    out = prepare(clip, "--finder", "auto", "--set", f"annotations={labels}")
     names = FrameStore(out).names()
     assert names == ["clip", "clip/instances/1"]
-    prepare(clip, "--set", f"annotations={labels}")
+    prepare(clip, "--finder", "auto", "--set", f"annotations={labels}")
     assert FrameStore(out).names() == names
     assert FrameStore(out, 8).describe_framing()["finder"] == {"type": "detectors/features"}
 
@@ -220,10 +218,9 @@ def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, ca
     assert not (out / "frames.sqlite").exists()
 
 
-@pytest.mark.parametrize(("other", "is_ignored"), [("features", True), ("detectors/motion", False)])
-def test_a_finder_that_is_overridden_gets_a_warning(clip, other, is_ignored, capsys):
-    prepare(clip, "--finder", "motion", "--set", f"finder={other}")
-    assert ("warning: --set finder=... is ignored" in capsys.readouterr().err) == is_ignored
+def test_one_finder_may_be_named_twice(clip):
+    out = prepare(clip, "--finder", "motion", "--set", "finder=detectors/motion")
+    assert FrameStore(out).finders == ["detectors/motion"]
 
 
 def test_the_classifier_of_masks_outvotes_wrong_labels():

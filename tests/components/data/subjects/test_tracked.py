@@ -75,7 +75,6 @@ class ColourSegmenter:
 
 
 def install_stand_ins(monkeypatch):
-    monkeypatch.setattr(Tracked, "_has_weights", True)
     monkeypatch.setattr(Tracked, "_detector", ColourDetector())
     segmenter = ColourSegmenter()
     monkeypatch.setattr(Tracked, "_get_segmenter", lambda *_: segmenter)
@@ -301,7 +300,7 @@ def test_the_crops_hold_a_subject_that_suddenly_stretches(stand_ins):
 
 
 def test_a_small_subject_before_a_static_camera_needs_no_network(monkeypatch):
-    monkeypatch.delattr(Tracked, "_has_weights")
+    monkeypatch.delattr(Tracked, "_detector")
     frames = scene((RED, 10, lambda t: 30 + 9 * t), length=20, pan=0)
     [track], [expected] = (find(frames, None, each).tracks for each in (Tracked(), Motion()))
     np.testing.assert_array_equal(track.crops, expected.crops)
@@ -315,15 +314,13 @@ def test_a_static_camera_s_unknown_subject_needs_only_three_keyframes(stand_ins,
     assert len(read) == 3
 
 
-def test_missing_weights_of_the_cues_are_asked_for_once(stand_ins, monkeypatch, capsys):
+def test_missing_weights_of_the_cues_end_the_search(stand_ins, monkeypatch):
     def fail(self):
-        raise MissingWeightsError("the Hub is out of reach")
+        raise MissingWeightsError("the Hub is out of reach.")
 
     monkeypatch.setattr(Features, "_backbone", property(fail))
-    finder = Tracked()
-    for _ in range(2):
-        assert "no_subject" in codes(find(scene(), None, finder))
-    assert capsys.readouterr().err.count("out of reach") == 1
+    with pytest.raises(MissingWeightsError, match="out of reach"):
+        find(scene())
 
 
 def test_a_person_who_moves_on_the_spot_is_whole(stand_ins):
@@ -332,11 +329,11 @@ def test_a_person_who_moves_on_the_spot_is_whole(stand_ins):
     assert worst_iou(track, frames, BLUE) > 0.8
 
 
-def test_without_weights_the_finder_without_labels_serves(stand_ins, monkeypatch):
-    monkeypatch.setattr(Tracked, "_has_weights", False)
-    found = find(scene(DOG))
-    assert (found.finder, found.supervision) == ("detectors/features", "")
-    assert "finder_unavailable" in codes(found)
+@pytest.mark.usefixtures("offline")
+def test_without_weights_no_other_finder_serves():
+    line = "hf download facebook/detr-resnet-50 config.json model.safetensors --revision 1d5f47bd"
+    with pytest.raises(MissingWeightsError, match=f"{line}.*--finder motion"):
+        find(scene(DOG))
 
 
 @pytest.mark.slow
