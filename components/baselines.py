@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain
-from typing import NamedTuple
 
 import cv2
 import numpy as np
@@ -41,21 +40,6 @@ BLOCK_FRAMES = 500  # frames whose pixels are predicted from at a time
 NUM_BLOB_FEATURES = 9
 
 
-class _Excerpt(NamedTuple):
-    """What the baselines keep of a batch.
-
-    Attributes:
-        images, names: of the N kept frames; (N, H, W) grey.
-        keypoints: (N, J, 2); None in the test.
-        stop: the number of the frame after the batch.
-    """
-
-    images: Array
-    names: list[str]
-    keypoints: Array | None
-    stop: int
-
-
 class KeypointBaselines:
     """Predict keypoints of other frames from the annotated frames of ``data.fit`` alone.
 
@@ -85,42 +69,48 @@ class KeypointBaselines:
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``: driving, keypoints, name."""
-        self._absorb("fit", self._condense("fit", batch, self._num_offered))
+        self._absorb("fit", *self._condense("fit", batch, self._num_offered))
 
     def update(self, batch: Batch) -> None:
         """Add a batch of frames to predict: driving, name; annotations are ignored."""
-        self._absorb("test", self._condense("test", batch, len(self._test_frames.names)))
+        self._absorb("test", *self._condense("test", batch, len(self._test_frames.names)))
 
-    def _condense(self, split: str, batch: Batch, start: int) -> _Excerpt | None:
-        """Return what is kept of a batch whose first frame has this number, in any process."""
+    def _condense(
+        self, split: str, batch: Batch, start: int
+    ) -> tuple[Iterable[Array], list[str], Array | None, int]:
+        """Return what is kept of a batch whose first frame has this number, in any process.
+
+        Returns:
+            The grey images, their names, their keypoints if they are fitted on, and the number of
+            the frame after the batch.
+        """
         is_fit = split == "fit"
         if is_fit and batch.keypoints is None:
-            return None
+            return (), [], None, start
         images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
-        numbers = range(start, start + len(images))
-        stride = _choose_stride(numbers.stop) if is_fit else 1
+        stop = start + len(images)
+        stride = _choose_stride(stop) if is_fit else 1
         kept = slice(-start % stride, None, stride)
-        names = list(batch.name or map(str, numbers))[kept]
+        names = list(batch.name or map(str, range(start, stop)))[kept]
         # a copy, since the tensor behind a view would fragment the heap
         keypoints = need(batch, "keypoints")[kept].cpu().double().numpy().copy() if is_fit else None
-        return _Excerpt(to_grayscale(images[kept]), names, keypoints, numbers.stop)
+        return to_grayscale(images[kept]), names, keypoints, stop
 
-    def _absorb(self, split: str, excerpt: _Excerpt | None) -> None:
+    def _absorb(
+        self, split: str, images: Iterable[Array], names: list[str], xy: Array | None, stop: int
+    ) -> None:
         """Add the next result of `_condense`."""
-        if excerpt is None:
-            return
-        if excerpt.keypoints is not None:
-            while self._stride < _choose_stride(excerpt.stop):
+        if xy is not None:
+            while self._stride < _choose_stride(stop):
                 self._stride *= 2
-                earlier = np.concatenate([excerpt.keypoints[:0], *self._fit_keypoints])
-                self._fit_keypoints = [earlier[::2]]
+                self._fit_keypoints = [np.concatenate([xy[:0], *self._fit_keypoints])[::2]]
                 del self._fit_frames.images[1::2]
                 del self._fit_frames.names[1::2]
-            self._fit_keypoints.append(excerpt.keypoints)
-            self._num_offered = excerpt.stop
+            self._fit_keypoints.append(xy)
+            self._num_offered = stop
         frames = self._fit_frames if split == "fit" else self._test_frames
-        frames.names += excerpt.names
-        for image in excerpt.images:
+        frames.names += names
+        for image in images:
             frames.images.append(image)
 
     def predict(self) -> dict[str, Prediction]:

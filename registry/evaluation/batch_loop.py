@@ -10,15 +10,15 @@ others only for a metric or an observer that cannot be divided, such as a user's
 Each process takes consecutive batches, so that the joined lists are those of one process. A metric
 of this library names the attributes to which ``update`` adds in ``_tallies``, and those of ``fit``
 in ``_fit_tallies``; those that ``guess`` reads are also in ``_guess_tallies``. They hold no images.
-An observer of this library reduces each batch with ``_condense``, to grey images at most, and the
-first process adds the results with ``_absorb``.
+An observer of this library reduces each batch to a tuple with ``_condense``, to grey images at
+most, and the first process adds its fields with ``_absorb``.
 """
 
 from __future__ import annotations
 
 import copy
+import io
 import math
-import pickle
 import tempfile
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
@@ -27,6 +27,7 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 import torch
 from torch import Tensor, nn
 from torch import distributed as dist
@@ -302,8 +303,8 @@ class Share:
 class Observation:
     """Shows the batches of one pass to the observers of the first process, in order.
 
-    It is a context that all processes enter. The others keep their condensed batches in a temporary
-    file, and send them at its end.
+    It is a context that all processes enter. The others keep their condensed batches, with the
+    arrays in a temporary file, and send them at its end.
 
     Args:
         observers: as for `score_predictors`.
@@ -318,8 +319,8 @@ class Observation:
         self._observers, self._split, self._share = observers, split, share
         self._divided = [o for o in observers if is_shipped(type(o)) and hasattr(o, "_condense")]
         self.undivided = [each for each in observers if each not in self._divided]
-        self._file = tempfile.SpooledTemporaryFile(max_size=2**26)  # noqa: SIM115
-        self._num_kept = 0
+        self._file = tempfile.TemporaryFile() if share.rank else io.BytesIO()  # noqa: SIM115
+        self._kept: list[list[list[Any]]] = []  # by batch, observer and field
 
     def __enter__(self) -> Observation:
         return self
@@ -340,24 +341,33 @@ class Observation:
             self.add(batch, self._observers)
         else:
             excerpts = [each._condense(self._split, batch, start) for each in self._divided]
-            pickle.dump(excerpts, self._file)
-            self._num_kept += 1
+            self._kept.append([list(map(self._store, excerpt)) for excerpt in excerpts])
+
+    def _store(self, value: Any) -> Any:
+        """Return a value, or `Ellipsis` for an array, which is appended to the file."""
+        if not isinstance(value, np.ndarray):
+            return value
+        np.save(self._file, value)
+        return ...
 
     def _send(self) -> None:
         rank, world_size = self._share.rank, self._share.world_size
         self._file.seek(0)
-        kept = (pickle.load(self._file) for _ in range(self._num_kept))
+        kept = (
+            [[np.load(self._file) if v is ... else v for v in excerpt] for excerpt in excerpts]
+            for excerpts in self._kept
+        )
 
         def read(sender: int) -> list[Any]:
             return list(islice(kept, BATCHES_PER_MESSAGE)) if sender == rank else []
 
-        counts = list(map_distributed(lambda _: self._num_kept, range(world_size)))
+        counts = list(map_distributed(lambda _: len(self._kept), range(world_size)))
         # in each round, all processes are told whose turn it is
         turns = [sender for sender, count in counts for _ in range(0, count, BATCHES_PER_MESSAGE)]
         for _, message in map_distributed(read, (s for s in turns for _ in range(world_size))):
             for excerpts in message:
                 for observer, excerpt in zip(self._divided, excerpts):
-                    observer._absorb(self._split, excerpt)
+                    observer._absorb(self._split, *excerpt)
 
 
 def _read(metric: Any, tallies: str) -> dict[str, Any]:

@@ -54,11 +54,11 @@ class LeakageDetector:
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``."""
-        self._absorb("fit", self._condense("fit", batch, self.samples["fit"].count))
+        self._absorb("fit", *self._condense("fit", batch, self.samples["fit"].count))
 
     def update(self, batch: Batch) -> None:
         """Add a batch of the test."""
-        self._absorb("test", self._condense("test", batch, self.samples["test"].count))
+        self._absorb("test", *self._condense("test", batch, self.samples["test"].count))
 
     def _condense(self, split: str, batch: Batch, start: int) -> tuple[FrameSample, bytes, bytes]:
         """Return a sample of a batch whose first frame has this number, and what is hashed."""
@@ -67,9 +67,8 @@ class LeakageDetector:
         xy = b"" if batch.keypoints is None else batch.keypoints.float().cpu().numpy().tobytes()
         return self.samples[split].select(batch, start), names.encode(errors="surrogateescape"), xy
 
-    def _absorb(self, split: str, excerpt: tuple[FrameSample, bytes, bytes]) -> None:
+    def _absorb(self, split: str, sample: FrameSample, names: bytes, keypoints: bytes) -> None:
         """Add the next result of `_condense`, which may come from another process."""
-        sample, names, keypoints = excerpt
         self.samples[split].extend(sample)
         self.name_digest.update(names)
         self.keypoint_digest.update(keypoints)

@@ -130,8 +130,8 @@ def _is_broken(packet: av.Packet[Any], codec: str) -> bool:
         position = 0  # each unit begins with its length, or in AVI with a start code
         while position < len(data) and (size := int.from_bytes(data[position:][:4], "big")):
             position += 4 + size
-        return position != len(data) and data[:4] != b"\0\0\0\1"
-    return codec == "mjpeg" and data[:2] != b"\xff\xd8"
+        return position != len(data) and bytes(data[:4]) != b"\0\0\0\1"
+    return codec == "mjpeg" and bytes(data[:2]) != b"\xff\xd8"
 
 
 def measure_frame_rate(path: Path) -> float:

@@ -55,9 +55,10 @@ def test_the_report_of_a_healthy_machine(hub, tmp_path, monkeypatch, capsys):
     text = capsys.readouterr().out
     document = json.loads(text)
     names = ["system", "packages", "device", "training", "prediction", "video", "Hub", REPO]
-    assert [(row["name"], row["status"]) for row in document["machine"]] == [
-        (name, "ok") for name in names
-    ]
+    statuses = {row["name"]: row["status"] for row in document["machine"]}
+    for library in ("OpenCV", "ONNX Runtime"):  # the packages of the tests bring several builds
+        assert statuses.pop(library) in ("ok", "note")
+    assert list(statuses.items()) == [(name, "ok") for name in names]
     assert document["findings"] == document["left"] == []
     assert f"torch {torch.__version__.partition('+')[0]}" in text
     assert "a token is set" in text

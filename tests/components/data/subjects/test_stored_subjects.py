@@ -80,9 +80,7 @@ def test_a_set_of_an_earlier_release_keeps_its_crops_when_the_command_is_repeate
 @pytest.mark.slow
 @pytest.mark.usefixtures("no_download")
 def test_a_set_names_the_finder_that_was_chosen_for_it(clip):
-    assert FrameStore(prepare(clip, "--finder", "auto"), 8).describe_framing()["finder"] == {
-        "type": "detectors/features"
-    }
+    assert FrameStore(prepare(clip, "--finder", "auto")).finders == ["detectors/features"]
 
 
 @pytest.mark.slow
@@ -95,7 +93,7 @@ def test_a_label_beside_the_subject_does_not_change_the_finder_of_a_repeated_com
     assert names == ["clip", "clip/instances/1"]
     prepare(clip, "--finder", "auto", "--set", f"annotations={labels}")
     assert FrameStore(out).names() == names
-    assert FrameStore(out, 8).describe_framing()["finder"] == {"type": "detectors/features"}
+    assert FrameStore(out).finders == ["detectors/features"]
 
 
 @pytest.mark.slow
