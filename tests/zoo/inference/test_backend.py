@@ -122,13 +122,14 @@ def test_a_student_of_any_size(size, installed, monkeypatch, capsys):
 
 
 FORKING = """
-import os, signal, sys, torch
+import os, signal, sys, time, torch
 from components.layers.acceleration import Accelerator
 torch.set_num_threads(1)
 layer, images = torch.nn.Conv2d(3, 8, 3).eval(), torch.rand(1, 3, 32, 32)
 fast = Accelerator()(lambda x: [layer(x)], images.shape[1:])
 torch.set_num_threads(2)  # only the runtime gets threads, since those of torch survive no fork
 [expected] = fast(images)
+time.sleep(0.5)  # until its threads sleep
 if not os.fork():
     signal.alarm(60)
     sys.exit(not (fast(images)[0].numpy() == expected.numpy()).all())
