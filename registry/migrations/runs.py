@@ -73,7 +73,7 @@ def read_run(state: Mapping[str, Any], folder: Path) -> dict[str, Any]:
 def read_framing(cfg: Mapping[str, Any], state: Mapping[str, Any], folder: Path | None) -> Framing:
     """Return how a run's frames were made: by its checkpoint, or else by its config and data."""
     if FRAMING_KEY in state:
-        return _correct_framing(state[FRAMING_KEY], cfg)
+        return _without_unused_student(_correct_framing(state[FRAMING_KEY], cfg))
     record = stated_framing(cfg)
     node = cfg.get("data", {}).get("train")
     frames = unwrap_node(node)
@@ -113,7 +113,20 @@ def read_package_framing(config: Mapping[str, Any]) -> Framing:
     is_early = re.match(r"0\.[1-7]\.", config["min_library"])
     is_trained = config["training"].get("steps")
     finder = _guess_finder(config.get("usual")) if is_early and is_trained else {}
-    return {**finder, **config["preprocess"]}
+    record = {**finder, **config["preprocess"]}
+    is_by_motion = config["training"].get("finders") == ["detectors/motion"]
+    return _without_unused_student(record) if is_by_motion else record
+
+
+def _without_unused_student(record: Framing) -> Framing:
+    """Mend a record of 0.10.0, which named ``--finder student`` although no network had cropped.
+
+    Its networks give each subject a class. The model then crops as it has learned, by ``auto``.
+    """
+    has_classes = "classes" in (record.get("subject") or {})
+    if has_classes or record.get("finder") != {"type": "detectors/student"}:
+        return record
+    return {key: value for key, value in record.items() if key != "finder"}
 
 
 def _guess_finder(statistics: Mapping[str, Any] | None) -> Framing:

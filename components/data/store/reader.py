@@ -495,7 +495,8 @@ class FrameStore:
             return {"finder": {"type": STUDENT_FINDER}}
         if FILE_FINDER in names or (TRACKED_FINDER in names and not chosen):
             return {"finder": {"type": TRACKED_FINDER}}  # the files are of no other recording
-        if names and chosen and (chosen.get("type") != TRACKED_FINDER or TRACKED_FINDER in names):
+        defaults = {TRACKED_FINDER, STUDENT_FINDER}  # these may have left all clips to another
+        if names and chosen and (chosen.get("type") not in defaults or defaults & {*names}):
             return {"finder": dict(chosen)}
         findings = list(filter(None, map(self.finding, range(len(self._clips)))))
         is_static = findings and not any(finding.get("camera_moves") for finding in findings)

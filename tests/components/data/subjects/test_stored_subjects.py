@@ -20,6 +20,7 @@ from components.ops.stats.patch_features import mask_classifier
 from components.training.fit_encoder import fit_to_images
 from registry.build import build_model
 from registry.data.loader import RunCache
+from registry.migrations.runs import read_package_framing
 from tests.support.tiny.handheld import (
     BLUE,
     RED,
@@ -214,6 +215,18 @@ def test_wrong_options_get_one_error_and_leave_no_set(clip, options, message, ca
     assert main(["prepare", "video", str(clip), "--out", str(out), "--workers", "0", *options]) == 2
     assert message in capsys.readouterr().err
     assert not (out / "frames.sqlite").exists()
+
+
+@pytest.mark.usefixtures("offline")
+def test_crops_by_motion_give_a_model_no_finder_that_downloads(tmp_path):
+    frames = np.full((20, 96, 128, 3), 200, np.uint8)
+    for t, frame in enumerate(frames):
+        frame[40:52, 10 + 5 * t : 22 + 5 * t] = 20
+    store = FrameStore(prepare(write_frames(tmp_path / "clip", frames), "--finder", "student"))
+    assert (store.finders, store.describe_finder()) == (["detectors/motion"], {})
+    earlier = {"min_library": "0.10.0", "preprocess": {"finder": {"type": "detectors/student"}}}
+    assert read_package_framing({**earlier, "training": {"finders": store.finders}}) == {}
+    assert read_package_framing({**earlier, "training": {}}) == earlier["preprocess"]
 
 
 def test_one_finder_may_be_named_twice(clip):
