@@ -100,9 +100,8 @@ def test_gaussians_are_round(covariance):
     variance = 16 / HALF_SIDE**2
     landmarks = Landmarks(xy=normalize(POINTS[None, :1]))
     if covariance:
-        bottleneck = build(
-            dict(type="bottlenecks/gaussian", covariance=covariance, variance=variance)
-        )
+        given = {"variance": variance} if covariance == "fixed" else {}
+        bottleneck = build(dict(type="bottlenecks/gaussian", covariance=covariance, **given))
         landmarks = bottleneck(-sq_distance[None, None] / 32)
     drawn = build(dict(type="rasterizers/gaussian", image_size=SIZE, variance=variance))(landmarks)
     assert torch.allclose(drawn, 1 / (1 + sq_distance / 16), atol=1e-3)
