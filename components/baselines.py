@@ -69,22 +69,49 @@ class KeypointBaselines:
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``: driving, keypoints, name."""
-        if batch.keypoints is None:
-            return
-        kept = slice(-self._num_offered % self._stride, None, self._stride)
-        self._fit_frames.add(batch, self._num_offered, kept)
-        # a copy, since the tensor behind a view would fragment the heap
-        self._fit_keypoints.append(batch.keypoints[kept].cpu().double().numpy().copy())
-        self._num_offered += len(batch.keypoints)
-        while len(self._fit_frames.names) > MAX_FIT_FRAMES:
-            self._stride *= 2
-            self._fit_keypoints = [np.concatenate(self._fit_keypoints)[::2]]
-            del self._fit_frames.images[1::2]
-            del self._fit_frames.names[1::2]
+        self._absorb("fit", *self._condense("fit", batch, self._num_offered))
 
     def update(self, batch: Batch) -> None:
         """Add a batch of frames to predict: driving, name; annotations are ignored."""
-        self._test_frames.add(batch, len(self._test_frames.names))
+        self._absorb("test", *self._condense("test", batch, len(self._test_frames.names)))
+
+    def _condense(
+        self, split: str, batch: Batch, start: int
+    ) -> tuple[Iterable[Array], list[str], Array | None, int]:
+        """Return what is kept of a batch whose first frame has this number, in any process.
+
+        Returns:
+            The grey images, their names, their keypoints if they are fitted on, and the number of
+            the frame after the batch.
+        """
+        is_fit = split == "fit"
+        if is_fit and batch.keypoints is None:
+            return (), [], None, start
+        images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
+        stop = start + len(images)
+        stride = _choose_stride(stop) if is_fit else 1
+        kept = slice(-start % stride, None, stride)
+        names = list(batch.name or map(str, range(start, stop)))[kept]
+        # a copy, since the tensor behind a view would fragment the heap
+        keypoints = need(batch, "keypoints")[kept].cpu().double().numpy().copy() if is_fit else None
+        return to_grayscale(images[kept]), names, keypoints, stop
+
+    def _absorb(
+        self, split: str, images: Iterable[Array], names: list[str], xy: Array | None, stop: int
+    ) -> None:
+        """Add the next result of `_condense`."""
+        if xy is not None:
+            while self._stride < _choose_stride(stop):
+                self._stride *= 2
+                self._fit_keypoints = [np.concatenate([xy[:0], *self._fit_keypoints])[::2]]
+                del self._fit_frames.images[1::2]
+                del self._fit_frames.names[1::2]
+            self._fit_keypoints.append(xy)
+            self._num_offered = stop
+        frames = self._fit_frames if split == "fit" else self._test_frames
+        frames.names += names
+        for image in images:
+            frames.images.append(image)
 
     def predict(self) -> dict[str, Prediction]:
         """Return, per predictor, the keypoints (N, J, 2) of the frames in order, and a remark.
@@ -179,20 +206,17 @@ class KeypointBaselines:
         return _fill_with_mean(points, mean, reason)
 
 
+def _choose_stride(count: int) -> int:
+    """Return the least power of two that leaves at most `MAX_FIT_FRAMES` of so many frames."""
+    return 1 << ((count - 1) // MAX_FIT_FRAMES).bit_length()
+
+
 class _GreyFrames:
     """Grey images and names of frames."""
 
     def __init__(self) -> None:
         self.images = ImageSpool()
         self.names: list[str] = []
-
-    def add(self, batch: Batch, start: int, kept: slice = slice(None)) -> None:
-        """Add some frames of a batch; those without names are numbered from ``start``."""
-        images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
-        for image in to_grayscale(images[kept]):
-            self.images.append(image)
-        names = batch.name or [str(start + i) for i in range(len(images))]
-        self.names += names[kept]
 
     def pixels(self, block: slice = slice(None)) -> Array:
         """Return (N, THUMBNAIL_SIZE * THUMBNAIL_SIZE) in [0, 1]."""
