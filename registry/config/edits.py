@@ -8,6 +8,7 @@ from typing import Any
 
 from registry.build import is_component, resolve
 from registry.composition.inferences import Inference, inference
+from registry.conditions import find_ineffective
 from registry.config.class_names import SECTION_ROLES
 from registry.errors import ConfigError
 from registry.typecheck import check_values, get_arguments
@@ -117,6 +118,28 @@ def drop_inherited_arguments(cfg: dict[str, Any], edits: Sequence[Edit]) -> list
             if kept := [name for name in inherited if name in node]:
                 texts = [n if is_component(node[n]) else f"{n}={node[n]!r}" for n in kept]
                 rows.append(inference("inherited", path, part=part, arguments=kept, settings=texts))
+    return rows + _drop_switched_off(cfg, edits)
+
+
+def _drop_switched_off(cfg: dict[str, Any], edits: Sequence[Edit]) -> list[Inference]:
+    """Remove the inherited arguments whose effect an edit has ended, as by another ``pair``."""
+    rows = []
+    for path, node in list(walk({key: cfg[key] for key in cfg if key in SECTION_ROLES})):
+        if not (is_component(node) and any(edit.writes(path) for edit in edits)):
+            continue
+        try:
+            cls = resolve(node["type"], path)
+        except ConfigError:  # building reports it
+            continue
+        for name in find_ineffective(cls, node):
+            for edit in reversed(edits):
+                old = dict(walk(edit.before)).get(path)
+                if edit.writes(f"{path}.{name}") or not isinstance(old, Mapping):
+                    break
+                if old.get("type") != node["type"] or name not in find_ineffective(cls, old):
+                    del node[name]
+                    rows.append(inference("dropped", path, part=node["type"], arguments=[name]))
+                    break
     return rows
 
 

@@ -21,6 +21,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
 
+from registry.errors import MissingWeightsError
 from registry.io import provenance
 from registry.io.atomic import WriteError, find_stale_files, shorten
 from registry.io.locks import exclusive_lock
@@ -261,7 +262,8 @@ class LeftOut:
     """Collects the errors of single inputs, so that a command goes on with the others.
 
     Args:
-        kinds: the errors that concern only one input. A full disk concerns all, and is raised.
+        kinds: the errors that concern only one input. A full disk and a failed download concern
+            all, and are raised.
 
     Attributes:
         errors: the first error of each input, by its name.
@@ -281,7 +283,7 @@ class LeftOut:
         """
         try:
             yield
-        except WriteError:
+        except (WriteError, MissingWeightsError):
             raise
         except self.kinds as error:
             traceback.clear_frames(error.__traceback__)  # they may hold frames of a video

@@ -20,8 +20,9 @@ import torch
 
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
-from registry.errors import ConfigError
+from registry.errors import ConfigError, MissingWeightsError
 from registry.io import checkpoint, locks
+from registry.io.folders import LeftOut
 from tests.support.cases import sweep
 from tests.support.official import checkpoints
 from tests.support.official.golden_file import Golden
@@ -477,3 +478,8 @@ def test_a_comparison_drops_its_plots_and_a_run_its_later_panels(run):
     for iterations in (5, 3):
         assert run(f"{words} train.iterations={iterations}")[0] == OK
     assert max(int(panel.stem) for panel in Path("in/run/panels").iterdir()) == 3
+
+
+def test_a_failed_download_leaves_out_no_input_but_ends_the_command():
+    with pytest.raises(MissingWeightsError), LeftOut(ValueError).trying("clip.mp4"):
+        raise MissingWeightsError("the Hub is out of reach.")

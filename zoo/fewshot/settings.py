@@ -18,7 +18,6 @@ from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError, advise_on_missing_weights
 from registry.io import checkpoint, provenance
 from registry.io.atomic import write_json
-from registry.io.downloads import MissingWeightsError
 from registry.migrations.folders import migrate_fit_settings
 from registry.runtime import shell
 from registry.runtime.device import select_device
@@ -207,18 +206,6 @@ def build_pretrained(node: Mapping[str, Any], advice: str = WITHOUT_DOWNLOAD) ->
     with advise_on_missing_weights(advice), torch.random.fork_rng(devices=[]):
         torch.manual_seed(0)
         return build(node, "model.encoder", "encoders")
-
-
-def try_to_build(node: Mapping[str, Any]) -> tuple[Any, MissingWeightsError | None]:
-    """Return an encoder and None, or None and the error if its pretrained weights are missing."""
-    try:
-        with torch.random.fork_rng(devices=[]):
-            torch.manual_seed(0)
-            return build(node, "model.encoder", "encoders"), None
-    except ConfigError as error:
-        if not isinstance(error.__cause__, MissingWeightsError):
-            raise
-        return None, error.__cause__
 
 
 def _read(out: Path) -> dict[str, Any]:

@@ -160,3 +160,10 @@ def test_imms_decoder_draws_from_0_to_1_in_place_of_another():
     assert load_config("factorized_puppets", swap)["model"]["decoder"]["white_level"] == 1
     given = load_config("factorized_puppets", swap | {"model.decoder.white_level": 255.0})
     assert given["model"]["decoder"]["white_level"] == 255
+
+
+def test_an_option_drops_the_inherited_argument_that_it_switches_off():
+    options = {"model.bottleneck.covariance": "fitted"}
+    assert "variance" not in load_config("factorized_puppets", options)["model"]["bottleneck"]
+    options["model.bottleneck.variance"] = 0.1  # building refuses one that was given
+    assert load_config("factorized_puppets", options)["model"]["bottleneck"]["variance"] == 0.1

@@ -55,7 +55,7 @@ from zoo.fewshot.labels.label_table import (
 from zoo.fewshot.planning.config_options import UPRIGHT_ROTATION_DEG, find_mirrored, rotation_spread
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, Recipe
-from zoo.fewshot.settings import try_to_build
+from zoo.fewshot.settings import build_pretrained
 
 DEFAULT_BACKBONE = {"type": "encoders/pretrained"}  # of a recipe that has none in its model
 PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone
@@ -200,11 +200,7 @@ def _describe_backbone(recipe: Recipe) -> dict[str, Any]:
 
 
 def _load_backbone(node: dict[str, Any]) -> Any:
-    backbone, error = try_to_build(node)
-    if error is not None:
-        write_line(f"the labels are followed by their colours alone, which is worse: {error}")
-        return None
-    backbone = backbone.eval().to(select_device())
+    backbone = build_pretrained(node).eval().to(select_device())
     return convert_network(backbone, select_precision(select_device())) or backbone
 
 
