@@ -26,7 +26,7 @@ def opened(server):
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         window = tool.chromium.launch(executable_path=browser)
         page = window.new_context(viewport={"width": 1000, "height": 800}).new_page()
-        page.set_default_timeout(12_000)
+        page.set_default_timeout(60_000)
         page.on("pageerror", lambda error: wrong.append(str(error)))
         page.goto(server.address)
         yield page

@@ -162,7 +162,7 @@ class Suggester:
         """Answer a job, then prepare the next ones; return early if it is replaced."""
         wanted = {job.frame, *job.labels, *job.upcoming}
         self._features = {key: maps for key, maps in self._features.items() if key[0] in wanted}
-        pairs = flip_pairs_from_names(job.names)
+        pairs = flip_pairs_from_names(job.names, job.labels.values())
         mirror = bool(pairs) or len(job.labels) <= MAX_FRAMES_MIRRORED_WITHOUT_SIDES
         views = [view for view in VIEWS if mirror or not view.mirrored]
         keys = [(frame, view) for view in views for frame in reversed(job.labels)]

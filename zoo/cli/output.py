@@ -128,3 +128,19 @@ def format_size(count: int) -> str:
 def format_score(row: Mapping[str, Any]) -> str:
     """Return the value of a result and its unit."""
     return f"{format_number(row['value'])} {row['unit']}".rstrip()
+
+
+def refuse_options(reason: str, **options: object) -> None:
+    """Raise UsageError for those flags that were given, since they would have no effect.
+
+    Args:
+        reason: a sentence without its full stop.
+        options: by the name of a flag, its value. None, False and empty values count as not given.
+    """
+    given = [
+        f"--{name.replace('_', '-')}"
+        for name, value in options.items()
+        if value is not False and value not in (None, "", [], ())
+    ]
+    if given:
+        raise UsageError(f"{reason}. Leave out {' and '.join(given)}.")

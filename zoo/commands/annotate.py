@@ -38,14 +38,14 @@ import argparse
 import itertools
 import os
 import zlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from registry.limits import MAX_PROPOSED_FRAMES, refuse_above
-from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, notice
+from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, notice, refuse_options
 
 if TYPE_CHECKING:
     from zoo.results.result_files import ResultFiles
@@ -108,18 +108,20 @@ def run(
     regions: str | None = None,
 ) -> CommandResult:
     """Run the command."""
-    given = {"points": points or None, "labels": labels, "model": model, "device": device}
+    given = {"points": points, "labels": labels, "model": model, "device": device}
     serve = partial(_serve, port=port, browser=not no_browser)
     if regions is not None:
-        _refuse({**given, "frames": frames, "video": video}, "--regions only draws regions")
+        refuse_options("--regions only draws regions", **given, frames=frames, video=video)
         return _draw_regions(data, regions, serve)
     if frames is not None and frames < 0:
         raise UsageError(f"--frames must be a number of frames, not {frames}.")
     refuse_above(MAX_PROPOSED_FRAMES, frames or 0, "--frames", "proposed frames")
     if _is_result(Path(data)):
-        _refuse(given, f"'{data}' is a result, and not a set that `keypoint-zoo prepare` made")
+        refuse_options(
+            f"'{data}' is a result, and not a set that `keypoint-zoo prepare` made", **given
+        )
         return _correct(data, video, frames, serve)
-    _refuse({"video": video}, f"'{data}' is not a result of `keypoint-zoo predict`")
+    refuse_options(f"'{data}' is not a result of `keypoint-zoo predict`", video=video)
     from registry.runtime.device import use_device
     from registry.wording import format_count
     from zoo.annotate.serving import PAGE
@@ -169,11 +171,6 @@ def _is_result(path: Path) -> bool:
     if path.name == LABELS_FILE and is_prepared(path.parent):
         raise UsageError(f"'{path}' holds the labels of a set. Give its folder, '{path.parent}'.")
     return path.name.lower().endswith((*(end for end, _ in FORMATS.values()), *OVERLAY_SUFFIXES))
-
-
-def _refuse(options: Mapping[str, object], reason: str) -> None:
-    if given := [f"--{name}" for name, value in options.items() if value is not None]:
-        raise UsageError(f"{reason}. Leave out {' and '.join(given)}.")
 
 
 def _serve(page: Path, handler: Any, file: Path, *, port: int, browser: bool) -> None:

@@ -27,6 +27,7 @@ from zoo.cli.output import (
     CommandResult,
     UsageError,
     notice,
+    refuse_options,
 )
 
 
@@ -77,6 +78,8 @@ def run(
         raise UsageError("--out takes one image. Leave it out to open the page.")
     if move and out is None:
         raise UsageError("--move needs --out, the file of the reconstructed image.")
+    if out is not None:
+        refuse_options("--out opens no page", port=port or None, no_browser=no_browser)
     if layer != "render" and out is None:
         raise UsageError("--layer needs --out. The page has its own choice of layers.")
     notice("importing torch ...", passing=True)

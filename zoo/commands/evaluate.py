@@ -39,6 +39,7 @@ from zoo.cli.output import (
     UsageError,
     format_table,
     notice,
+    refuse_options,
     terminal_width,
 )
 from zoo.reports.paper_tables import paper_tables
@@ -145,6 +146,20 @@ def run(
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
+        refuse_options(
+            "without a model, --table only prints a paper's scores",
+            model=checkpoint,
+            data=data,
+            without_labels=without_labels,
+            protocol=protocol,
+            landmark_cache=landmark_cache,
+            predictions=predictions,
+            cfg_options=cfg_options,
+            device=device,
+            clip=clip,
+            picture=picture,
+            judge=judge,
+        )
         return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
     from registry.config.options import parse_options

@@ -45,6 +45,7 @@ from zoo.cli.output import (
     UsageError,
     format_table,
     notice,
+    refuse_options,
 )
 from zoo.errors import FAILED, OK
 
@@ -143,6 +144,9 @@ def _refuse_path(name: str) -> str:
 def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> CommandResult:
     """Run the command."""
     if list:
+        refuse_options(
+            "--list only describes datasets", **options | {"raw": paths or options["raw"]}
+        )
         return _list_datasets(name)
     if name is None:
         raise UsageError("no dataset is named. See `keypoint-zoo prepare --list`.")

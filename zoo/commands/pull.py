@@ -22,9 +22,9 @@ from zoo.cli.output import (
     NAMESPACE_OPTION,
     REF_HELP,
     CommandResult,
-    UsageError,
     format_size,
     format_table,
+    refuse_options,
 )
 from zoo.errors import NoWeightsError, UnknownEntryError
 
@@ -52,8 +52,7 @@ def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> Com
     from zoo.models.pull import PullResult, pull
 
     if uninstall:
-        if options.get("dest") or options.get("revision"):
-            raise UsageError("--uninstall takes neither --dest nor --revision. Leave them out.")
+        refuse_options("--uninstall fetches nothing", **options)
         root = installer.uninstall(ref, dry_run=dry_run)
         line = f"{root} would be removed" if dry_run else f"{root} was removed"
         return CommandResult({"path": root, "removed": not dry_run}, [line])

@@ -22,6 +22,7 @@ from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
 from registry.runtime.progress import log_to, write_line
 from registry.typecheck import to_plain
+from registry.wording import format_count
 from zoo.fewshot import settings
 from zoo.fewshot.detection.decision import learn_detector, other_labels_error
 from zoo.fewshot.detection.detector_training import build_detector
@@ -41,6 +42,7 @@ from zoo.fewshot.labels.label_table import (
     write_labels,
 )
 from zoo.fewshot.labels.propagation import open_propagated
+from zoo.fewshot.labels.undecided import find_undecided_names
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
@@ -82,8 +84,8 @@ def fit(
     Held-out labels give the expected error, and calibrate the scores. One to three labelled frames
     of a video are first propagated to the frames around them. Nothing is tested then, so the result
     has no errors, and names the frame that is best labelled next. A keypoint that is left empty in
-    a labelled frame is learned as hidden. ``out`` holds a usable model as soon as the first
-    network is trained, and then the best so far.
+    a labelled frame is learned as hidden, unless ``annotate`` has it as undecided. ``out`` holds a
+    usable model as soon as the first network is trained, and then the best so far.
 
     Everything but the feature cache is written inside ``out``. Repeat the call to resume after an
     interruption, also after moving ``data`` and ``out``. The runs may use several processes, so a
@@ -158,6 +160,12 @@ def _fit(
     request: Request,
 ) -> FitResult:
     given, is_tested = store, allows_test(store)
+    undecided = find_undecided_names(store, labels)
+    for name, count in undecided.items():
+        write_line(
+            f"{name} is neither placed nor hidden in {format_count(count, 'labelled frame')}, so "
+            "the model does not learn when it is hidden. Finish them with keypoint-zoo annotate."
+        )
     if model is not None and not is_tested:
         raise ConfigError(
             f"--model compares two methods in a test, which needs {MIN_LABELLED_FRAMES} labels. "
@@ -223,7 +231,9 @@ def _fit(
 
         if schedule.tests_new_labels:
             known = among(table.files, known)
-        plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known, is_tested)
+        plan = make_plan(
+            store, recipe, schedule, out, has_backbone, detector, known, is_tested, undecided
+        )
         if init is not None and initial is not None:
             plan = warm_start.start_from(plan, initial, init)
         if recipe.is_student and is_tested and not schedule.split:

@@ -172,6 +172,8 @@ class Predictor:
                 raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
             self.top_down = TopDown.of_model(model, num_individuals)
         elif is_student(model):
+            if (flow_interval or 1) > 1:
+                raise ConfigError(f"{name} is faster than the flow. Leave out --flow-interval.")
             if num_individuals not in (None, 1):
                 raise ConfigError(
                     f"{name} is a student, which follows one subject. In place of --individuals, "
@@ -388,9 +390,6 @@ class Predictor:
     def _run_student(
         self, recording: Recording, name: str, resume_files: Mapping[int, Path], is_video: bool
     ) -> Prediction:
-        if (self.flow_interval or 1) > 1:
-            reason = "--flow-interval is ignored, since this model is faster than the flow."
-            report_ignored(recording.path, "--flow-interval", reason)
         count = self.model.keypoints["count"]
         followed = follow_recording(
             self._observer, recording, count, is_video, resume_files, self._resume_keys

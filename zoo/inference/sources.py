@@ -46,8 +46,7 @@ def needs_crops(
                 "and --subject."
             )
     if crop is False:
-        message = "--no-crop has no effect, since a finder or a subject was given."
-        write_line(Finding("crop_implied", message))
+        raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
     return True
 
 

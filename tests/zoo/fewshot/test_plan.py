@@ -34,6 +34,10 @@ def test_held_out_frames_are_limited_and_never_learned(tmp_path):
     for run in plan.tested_runs:
         assert not {*run.labels.frames} & {*run.held_out.frames}
 
+    assert plan.final.cfg["losses"]["hidden"]["probabilities"] == [1, 1]
+    plan = make_plan(store, recipe, Schedule([]), tmp_path, False, undecided=["tail"])
+    assert plan.final.cfg["losses"]["hidden"]["probabilities"] == [1, 0]
+
     known = {f"clip/{t:03d}.png" for t in range(120)}
     [run] = make_plan(store, recipe, Schedule([], split=True), tmp_path, False, None, known).runs
     assert (len(run.labels), len(run.held_out)) == (155, 25)

@@ -176,7 +176,8 @@ def calibrate(plan: Runs, candidate: Candidate) -> EnsembleConfig:
     labels = normalize(plan.store, plan.labels.select(rows))
     is_shown = (np.abs(labels) <= 1).all(axis=-1)
     errors = candidate.held_out.errors()  # NaN also where a fold run is not tested
-    is_right = np.where(is_shown & np.isnan(errors), np.nan, errors < 50 * TOLERANCE)
+    is_undecided = np.isnan(labels[..., 0]) & np.isin(plan.labels.names, [*plan.undecided])
+    is_right = np.where(is_shown & np.isnan(errors) | is_undecided, np.nan, errors < 50 * TOLERANCE)
     mass = torch.from_numpy(candidate.mass).float()
     coefficients = fit_calibration(mass, torch.from_numpy(is_right))
     mean_score = float(calibrated_logits(mass, coefficients).sigmoid().mean())
