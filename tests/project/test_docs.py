@@ -424,7 +424,7 @@ def test_the_api_page_lists_all_that_is_public():
 def test_the_api_page_lists_nothing_else():
     """A row is exported, taught or returned, or else it was on the page of a release."""
     released = {"Preprocess", "PreprocessedImages", "Access", "score", "score_instances", "errors"}
-    released |= {"select_device", "use_device", "gaussians"}
+    released |= {"select_device", "use_device", "gaussians", "read_regions"}
     allowed = {*zoo.__all__, *registry.__all__, *returned_classes(), *released}
     allowed |= {"Role", "PredictThresholds"}  # of registry.ENCODERS and model.predict_thresholds
     taught = taught_names()

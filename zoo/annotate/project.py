@@ -337,7 +337,7 @@ class LabelProject:
                 message += f" Its labels are in {self.backups[-1]}; add it again to get them back."
             instances = {f: np.delete(xy, index, axis=1) for f, xy in self.instances.items()}
             undecided = {  # without the animals that had only this point
-                frame: list(compress(animals, np.isfinite(instances[frame]).any(axis=(1, 2))))
+                frame: list(compress(animals, (np.isfinite(xy).any() for xy in instances[frame])))
                 for frame, animals in self.undecided.items()
                 if frame in instances
             }

@@ -184,11 +184,10 @@ class ResultSession(SerialSession):
     def _get_decided(self, t: int) -> Array:
         """Return the decided points (N, K, 2) of a frame, as in `page_points` but in pixels."""
         tracks = self.results.tracks
-        frame, decided = (
-            self.results.corrections.get(frame_key(tracks, t)),
-            np.full(tracks.xy.shape[1:], np.nan),
-        )
-        for n, points in enumerate(decided if frame else ()):
+        decided = np.full(tracks.xy.shape[1:], np.nan)
+        if (frame := self.results.corrections.get(frame_key(tracks, t))) is None:
+            return decided
+        for n, points in enumerate(decided):
             own = frame.poses.get(n, Pose({}, {})).decided
             for k, name in enumerate(tracks.names):
                 points[k] = own.get(name, np.nan) or np.inf

@@ -1,4 +1,4 @@
-"""Place keypoints, correct a result, or draw arenas and zones, in your browser.
+"""Place keypoints, correct a result or draw zones, in your browser.
 
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
 

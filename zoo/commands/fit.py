@@ -8,7 +8,7 @@
 Trains a model that finds the animals in a frame, and your keypoints on each.
 For a video with masks of one subject, that is one fast network, which also
 gives the mask. Other data get an ensemble with DINOv2-small. Pretrained
-networks are downloaded once (103 MB); without them, it trains a smaller model.
+networks are downloaded once (103 MB).
 At the end, it says what error to expect, measured on labels that it kept out of
 training, lists labels that may be wrong, and says if legs seem exchanged.
 In a video, one labelled frame is enough to begin with. With fewer than four,

@@ -227,7 +227,8 @@ def _prepare_dataset(
     for path in inputs if subject else ():  # the rest of `--subject 10 20` looks like a file
         if path.strip(",").isdecimal() and not os.path.exists(path):
             raise UsageError(f"'{subject} {path}' is no point and no box. Give {PROMPT_FORMS}.")
-    arguments.setdefault("workers", count_granted_cores())
+    if name not in NATIVE_DATASETS:
+        arguments.setdefault("workers", count_granted_cores())
     arguments["options"] = parse_options(set, "--set")
     status = OK
     try:

@@ -120,8 +120,8 @@ def apply_corrections(corrections: Corrections, tracks: Tracks) -> tuple[Tracks,
 
 def copy_points(tracks: Tracks) -> Tracks:
     """Return tracks that `set_point` may change."""
-    arrays = {key: getattr(tracks, key) for key in ("xy", "scores", "filled")}
-    return replace(tracks, **{key: np.array(v) for key, v in arrays.items() if v is not None})
+    scores, filled = (None if v is None else np.array(v) for v in (tracks.scores, tracks.filled))
+    return replace(tracks, xy=np.array(tracks.xy), scores=scores, filled=filled)
 
 
 def set_point(tracks: Tracks, index: tuple[int, int, int], point: Sequence[float] | None) -> None:
@@ -142,7 +142,8 @@ def _assign(poses: Mapping[int, Pose], found: Array, names: Sequence[str]) -> di
             xy = np.ma.masked_invalid([(points.get(name) or [np.nan] * 2)[:2] for name in names])
             size = np.ma.filled(np.ma.hypot(*(xy.max(axis=0) - xy.min(axis=0))), 0)
             offsets = np.ma.masked_invalid(found) - xy
-            distances = np.ma.median(np.ma.hypot(offsets[..., 0], offsets[..., 1]), axis=1)
+            lengths = np.ma.hypot(offsets[..., 0], offsets[..., 1])
+            distances = np.ma.median(lengths, axis=1)  # type: ignore[no-untyped-call]
             np.minimum(row, distances.filled(np.inf) / max(size, MIN_POSE_PX), out=row)
         row[number : number + 1] -= SAME_NUMBER_BONUS
     columns = dict(zip(*(each.tolist() for each in match(costs))))

@@ -34,7 +34,7 @@ def find_doubts(tracks: Tracks, count: int) -> list[Doubt]:
     """
     frames = np.arange(len(tracks.xy))[tracks.predicted]
     is_sequence = not tracks.may_be_unrelated
-    rated = []
+    rated: list[tuple[float, int, int, str]] = []
     for n in range(tracks.xy.shape[1]):
         xy, scores = tracks.xy[frames, n], tracks.confidence[frames, n]
         is_seen = np.isfinite(xy[..., 0]).any(axis=1)

@@ -317,7 +317,7 @@ class Tracks:
         arrays = self._map_points(lambda values: values[:, index, None])
         own = (each for each in self.doubtful if index % self.xy.shape[1] in each.individuals)
         doubtful = tuple(replace(moment, individuals=(0,)) for moment in own)
-        zones = select_zones(self.zones, self.regions and self.regions.region_of(index))
+        zones = select_zones(self.zones, self.regions.region_of(index) if self.regions else None)
         return replace(
             self, **arrays, doubtful=doubtful, individuals=name, regions=None, zones=zones
         )

@@ -174,6 +174,7 @@ def prepare(
         from components.data.sources.native_datasets import link_native_dataset
 
         given = {"size": size, "fit": fit != "stretch", "set": options, "device": device}
+        given["workers"] = workers
         for name in filter(given.get, given):
             raise UsageError(f"prepare {reader} only links the dataset, so it takes no --{name}.")
         prepared = PreparedSet(folder, summary=link_native_dataset(reader, inputs[0], folder))

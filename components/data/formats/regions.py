@@ -274,7 +274,7 @@ def _parse_list(
 
 def _check_zones(zones: Sequence[Region], regions: Sequence[Region]) -> None:
     """Raise ValueError unless each zone lies in an arena, in which no other has its name."""
-    by_arena = [select_zones(zones, region) for region in regions or [None]]
+    by_arena = [select_zones(zones, region) for region in regions] or [select_zones(zones, None)]
     for own in by_arena:
         names = [ANYWHERE, *(zone.name.casefold() for zone in own)]
         if ANYWHERE in names[1:]:

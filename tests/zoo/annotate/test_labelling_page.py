@@ -105,9 +105,9 @@ def test_points_of_a_near_frame_are_followed(data):
 
 def test_a_bad_request_gets_a_message_and_saves_nothing(data):
     session = AnnotationSession(data, NAMES)
-    for path, body in ("/points/0/99", [[0, 0], None]), ("/points/0/3", [[0, 0]]):
+    for path, points in ("/points/0/99", [[0, 0], None]), ("/points/0/3", [[0, 0]]):
         with pytest.raises(ValueError, match=r"no such frame|2 points"):
-            session.handle_request(path, body)
+            session.handle_request(path, {"names": list(NAMES), "instances": [points]})
     assert not session.points
     encoded = np.frombuffer(session.handle_request("/image/0/3", None), np.uint8)
     assert cv2.imdecode(encoded, 1).shape == (512, 512, 3)

@@ -85,7 +85,8 @@ def test_list_and_the_configs_page_have_the_configs_that_the_guides_name(capsys)
     assert 0 < len(listed) <= 12
     page = (ROOT / "configs/README.md").read_text("utf-8")
     assert configs_in(page.partition("\n## ")[0]) == listed
-    for guide in (ROOT / "docs/guides").glob("*.md"):
+    # The page on troubles names what to fall back on, and not what to start with.
+    for guide in {*(ROOT / "docs/guides").glob("*.md")} - {ROOT / "docs/guides/troubleshooting.md"}:
         assert configs_in(guide.read_text("utf-8")) <= listed, guide.name
 
 

@@ -570,6 +570,23 @@ def test_help_fits_80_columns(ask, monkeypatch, words):
     assert max(map(len, out.splitlines())) <= 80
 
 
+@for_each(
+    "line",
+    [
+        "evaluate --table keypointgan:1 --data set",
+        "prepare --list --size 64",
+        "pull factorized-puppets --uninstall --dest folder",
+        "edit factorized-puppets photo.png --out drawn.png --port 8000",
+        "annotate clip.mp4 --regions arenas.yaml --points nose",
+    ],
+)
+def test_a_flag_that_a_mode_does_not_use_is_refused(ask, line):
+    words = line.split()
+    code, _, err = ask(*words)
+    assert code == 2
+    assert f"Leave out {words[-2]}." in err
+
+
 def test_every_tool_is_its_command():
     for tool in set((ROOT / "tools").glob("*.py")) - {ROOT / "tools/benchmark.py"}:
         text = tool.read_text()

@@ -91,13 +91,11 @@ def test_several_animals_are_tracked_through_a_stack(fps, tmp_path):
         np.testing.assert_allclose(zoo.Tracks.load(tmp_path / name).xy, tracks.xy, atol=1e-3)
 
 
-def test_a_finder_crops_despite_no_crop_and_says_so(capsys):
-    model, poses = make_model(), truth()[:15, 0]
+def test_a_finder_without_crops_is_refused():
+    model, images = make_model(), np.stack([draw([pose]) for pose in truth()[:15, 0]])
     model.instance_detector = None
-    images = np.stack([draw([pose]) for pose in poses])
-    tracks = zoo.predict(model, images, crop=False, finder="motion")
-    np.testing.assert_allclose(tracks.xy[:, 0], poses, atol=3)
-    assert "crop=False has no effect" in capsys.readouterr().err
+    with pytest.raises(ValueError, match="Leave out crop=False"):
+        zoo.predict(model, images, crop=False, finder="motion")
 
 
 def test_a_stack_is_cropped_to_what_moves():
