@@ -52,15 +52,15 @@ class Images:
             if clip.reader is None:
                 yield RawClip(
                     name=clip.name,
-                    images=partial(iter_images, clip.paths),
-                    file=str(clip.paths[0].parent.absolute()),
-                    frames=[path.name for path in clip.paths],
+                    images=partial(iter_images, clip.images),
+                    file=str(clip.path.absolute()),
+                    frames=[path.name for path in clip.images],
                 )
             else:
                 clip.reader.warn = False  # missing frames are reported as skipped
                 yield RecordedClip(
                     name=clip.name,
                     images=partial(iter_video_frames, clip.reader),
-                    file=str(clip.paths[0].absolute()),
+                    file=str(clip.path.absolute()),
                     reader=clip.reader,
                 )

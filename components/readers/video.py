@@ -24,11 +24,19 @@ from components.data.formats.regions import (
     require_regions,
 )
 from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.recording import Recording
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import DEFAULT_FPS
 from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
-from components.data.sources.find_clips import Clip, RecordedClip, find_clips, make_names_unique
+from components.data.sources.find_clips import (
+    RecordedClip,
+    describe_frames,
+    find_clips,
+    frame_path,
+    make_names_unique,
+    name_frames,
+)
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
@@ -44,7 +52,7 @@ from components.data.subjects.find import (
 )
 from components.data.subjects.footage import Footage
 from components.data.subjects.in_regions import find_in_region
-from components.data.subjects.selection import divide_selection
+from components.data.subjects.selection import Selection, divide_selection
 from registry.conditions import only_with
 from registry.errors import OptionError
 from registry.findings import with_origin
@@ -137,7 +145,7 @@ class Video:
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.regions = None if regions is None else _load_regions(regions, autocrop)
         self.notes: list[str] = []
-        self.recordings: list[Clip] = []
+        self.recordings: list[Recording] = []
         self._skipped_files: list[Path] = []
         self.rows: list[dict[int, list[int]]] = []  # of the annotations, by recording and frame
         self.labels: Labels | None = None
@@ -151,7 +159,7 @@ class Video:
                 self.recordings += find_clips(path, False, self._skipped_files, left_out)
         if not self.recordings:
             left_out.raise_first()
-        self.select_subjects(subject)
+        self._select_subjects(subject)
         self.notes += left_out.describe()
         make_names_unique(self.recordings)
         for clip in self.recordings:
@@ -161,15 +169,22 @@ class Video:
         if annotations and labels is not None:
             self.annotate(labels, annotations)
 
-    def select_subjects(self, subject: str | int | tuple[float, ...] | None) -> None:
-        """Divide the argument `subject` among the `recordings`; call it again if they change.
+    def take(self, recording: Recording, selection: Selection, has_subject: bool) -> None:
+        """Turn to one open recording, in place of those of `raw`; the finders keep their weights.
 
         Raises:
-            ValueError: it cannot be read, or options exclude each other.
+            ValueError: the selection does not suit the other options.
         """
+        self.recordings, self.notes = [recording], []
+        self._selections = {recording.path: selection}
+        if recording.reader is not None:
+            recording.reader.warn = False
+        self._check_finder_options(has_subject)
+
+    def _select_subjects(self, subject: str | int | tuple[float, ...] | None) -> None:
         if not isinstance(subject, str | None):  # an option reads 10,20 as numbers
             subject = ",".join(map(str, np.atleast_1d(subject)))
-        sources = [clip.source for clip in self.recordings]
+        sources = [clip.path for clip in self.recordings]
         try:
             self._selections = dict(zip(sources, divide_selection(subject, sources)))
         except ValueError as error:
@@ -196,18 +211,18 @@ class Video:
             ValueError: they name no frame, or a match is ambiguous.
         """
         self.keypoint_names, self.edges = labels.names, labels.edges
-        recordings = [clip.describe(self._roots) for clip in self.recordings]
+        recordings = [describe_frames(clip, self._roots) for clip in self.recordings]
         labels = match_frames(labels.without_boxes(), file, recordings, "readers/video")
         matches = labels.rows_by_place()
         frames = {row: (self.recordings[k], t) for (k, t), rows in matches.items() for row in rows}
 
         def size_of(row: int) -> tuple[int, int] | None:
             with contextlib.suppress(KeyError, OSError, StopIteration):  # reported elsewhere
-                return frames[row][0].size(frames[row][1])
+                return frames[row][0].size_of(frames[row][1])
             return None
 
         self.labels, corrections = correct_labels(
-            labels, file, size_of, lambda row: frames[row][0].path(frames[row][1])
+            labels, file, size_of, lambda row: frame_path(*frames[row])
         )
         self.notes += corrections
         is_kept = self.labels.has_points | ~labels.has_points
@@ -259,9 +274,12 @@ class Video:
         self.notes += left_out.describe()
         self.left_out.errors |= left_out.errors
 
-    def _cut(self, clip: Clip, rows: dict[int, list[int]], cache: FrameCache) -> Iterator[RawClip]:
+    def _cut(
+        self, clip: Recording, rows: dict[int, list[int]], cache: FrameCache
+    ) -> Iterator[RawClip]:
         """Yield the clips of one recording, given the annotation rows of its frames."""
-        read = partial(self._iter_readable, clip, cache)
+        errors: set[str] = set()
+        read = partial(self._iter_readable, clip, cache, errors)
         if self.autocrop and clip.reader is not None:
             clip.reader.skip_color_if_gray()
         searches = self._search(clip, read)
@@ -294,12 +312,12 @@ class Video:
                 images=images,
                 split=self.split,
                 **_source_fields(clip, frames),
-                **_subject_fields(search, track, frames),
+                **_subject_fields(search, track, frames, clip.num_unreadable or len(errors)),
                 **self._keypoint_fields(own_rows, frames),
             )
         yield from self._instance_clips(clip, remaining, cache)
 
-    def _search(self, clip: Clip, read: Callable[[], Iterator[Any]]) -> list[_Search]:
+    def _search(self, clip: Recording, read: Callable[[], Iterator[Any]]) -> list[_Search]:
         """Return the subjects of each region, or of the whole frame, and note what is unusual."""
         if not self.autocrop:
             return [_Search(Subjects(), sum(1 for _ in read()))]
@@ -315,8 +333,8 @@ class Video:
             for region in (self.regions.regions if self.regions else ())
         ]
         if not searches:
-            path = clip.source if clip.is_on_disk else None
-            footage = Footage(read, fps, self.crop_scale, self._selections.get(clip.source), path)
+            path = clip.path if clip.is_on_disk else None
+            footage = Footage(read, fps, self.crop_scale, self._selections.get(clip.path), path)
             footage.work_dir = self._work_dir and self._work_dir / _digest_search(clip, footage)
             with contextlib.closing(footage):
                 subjects, camera = find_subjects(finder, footage), footage.camera
@@ -387,7 +405,7 @@ class Video:
         return assigned, remaining
 
     def _instance_clips(
-        self, clip: Clip, instances: list[tuple[int, int]], cache: FrameCache
+        self, clip: Recording, instances: list[tuple[int, int]], cache: FrameCache
     ) -> Iterator[RawClip]:
         """Yield ``<recording>/instances/<individual>``, cropped around their own keypoints."""
         groups: dict[str, dict[int, int]] = defaultdict(dict)
@@ -418,7 +436,7 @@ class Video:
                 **self._keypoint_fields(rows, frames),
             )
 
-    def _iter_readable(self, clip: Clip, cache: FrameCache) -> Iterator[Any]:
+    def _iter_readable(self, clip: Recording, cache: FrameCache, errors: set[str]) -> Iterator[Any]:
         """Yield and cache the frames, gray or RGB; a neighbour replaces an unreadable image."""
         if len(cache):
             yield from map(cache.read, range(len(cache)))
@@ -426,7 +444,7 @@ class Video:
         frame, missing, reported = None, 0, set(self.notes)
         images: Iterator[Any]
         if clip.reader is None:
-            images = clip.iter_images(range(len(clip.paths)))
+            images = iter_images(range(clip.expected_length), clip.read)
         else:
             images = iter_video_frames(clip.reader, keep_gray=True)
         for image in images:
@@ -434,7 +452,8 @@ class Video:
                 note = f"{clip.name}: {image}"
                 if note not in reported:
                     self.notes.append(note)
-                missing += not clip.one_file
+                errors.add(note)
+                missing += clip.is_images
             else:
                 if self.regions is not None:
                     self.regions.check_size(image.shape[1::-1], clip.name)
@@ -507,7 +526,7 @@ class _Recordings(Recordings):
 
 
 def _recall_search(
-    clip: Clip, crops: Sequence[tuple[str, Array]], finder: str, num_frames: int
+    clip: Recording, crops: Sequence[tuple[str, Array]], finder: str, num_frames: int
 ) -> _Search:
     """Return the stored crops as a search, which networks need not repeat exactly."""
     names = _source_fields(clip, range(num_frames))["frames"]
@@ -515,23 +534,23 @@ def _recall_search(
     return _Search(Subjects(tracks=tracks, finder=finder), num_frames)
 
 
-def _digest_search(clip: Clip, footage: Footage) -> str:
+def _digest_search(clip: Recording, footage: Footage) -> str:
     """Return a name that changes with a recording's files, and with what the user has chosen."""
-    files = [path.stat() for path in clip.paths if path.exists()]
+    files = [path.stat() for path in clip.files if path.exists()]
     states = [(each.st_size, each.st_mtime_ns) for each in files]
-    content = ascii([str(clip.source.absolute()), states, footage.selection])
+    content = ascii([str(clip.path.absolute()), states, footage.selection])
     return hashlib.sha256(content.encode()).hexdigest()[:DIGEST_LENGTH]
 
 
-def _get_fps(clip: Clip) -> float:
+def _get_fps(clip: Recording) -> float:
     """Return the playback rate of a recording, which sets the time scale of the tracking."""
     try:
-        return DEFAULT_FPS if clip.reader is None else clip.reader.fps
+        return clip.fps
     except OSError:
         return DEFAULT_FPS
 
 
-def _get_expected_length(clip: Clip) -> int:
+def _get_expected_length(clip: Recording) -> int:
     """Return about the number of frames of a video; 0 if it is unknown."""
     try:
         return 0 if clip.reader is None else clip.reader.expected_length
@@ -539,21 +558,21 @@ def _get_expected_length(clip: Clip) -> int:
         return 0
 
 
-def _source_fields(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
+def _source_fields(clip: Recording, frames: Sequence[int]) -> dict[str, Any]:
     """Return the file, the frame names and the reader of a `RecordedClip`."""
-    names = [f"{t:06d}" if clip.one_file else clip.paths[t].name for t in frames]
-    return {"file": str(clip.source.absolute()), "frames": names, "reader": clip.reader}
+    names = name_frames(clip, frames)
+    return {"file": str(clip.path.absolute()), "frames": names, "reader": clip.reader}
 
 
-def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> Any:
+def _make_image_source(clip: Recording, frames: Sequence[int], cache: FrameCache) -> Any:
     if clip.reader is not None:
         return CachedVideoFrames(cache, clip.reader, frames)
-    if clip.is_on_disk:  # a worker is sent only these paths
-        return partial(iter_images, [clip.paths[t] for t in frames])
-    return partial(clip.iter_images, frames)
+    return partial(iter_images, frames, clip.read)
 
 
-def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) -> dict[str, Any]:
+def _subject_fields(
+    search: _Search, track: SubjectTrack | None, frames: range, num_unreadable: int
+) -> dict[str, Any]:
     """Return what a `RecordedClip` holds of its finder's result."""
     subjects, steps = search.subjects, search.camera_steps
     finding: dict[str, Any] = {
@@ -565,6 +584,10 @@ def _subject_fields(search: _Search, track: SubjectTrack | None, frames: range) 
     }
     if track and not finding["rough_masks"] and not all(track.masks):
         finding["sparse_masks"] = _has_sparse_masks(subjects, track)
+    if track is None and not subjects.fills_image:
+        finding["no_subject"] = True
+    if num_unreadable:
+        finding["unreadable"] = num_unreadable
     if subjects.supervision:
         finding["supervision"] = subjects.supervision
     if track and track.subject:

@@ -26,6 +26,7 @@ from components.data.formats.labels import make_labels
 from components.data.media import images, video, video_container, video_writer
 from components.datasets.frames import Frames
 from registry import load_config
+from tests.support.frames import iter_frames
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
@@ -212,7 +213,7 @@ def test_a_gif_has_all_its_frames(tmp_path, options, fps):
     np.testing.assert_array_equal(list(reader), expected)
     for i in (4, 0, 3, 2):
         np.testing.assert_array_equal(reader.read(i), expected[i])
-    np.testing.assert_array_equal(list(video.iter_frames(tmp_path / "a.gif")), expected)
+    np.testing.assert_array_equal(list(iter_frames(tmp_path / "a.gif")), expected)
 
 
 @pytest.mark.parametrize("num_removed", [2, 5])

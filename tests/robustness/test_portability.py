@@ -11,13 +11,13 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from components.data.media.video import iter_frames
 from components.data.media.video_writer import write_video
 from components.data.sources import native_datasets
 from components.visualization.images import write_png
 from registry import ConfigError
 from registry.io import atomic, locks
 from registry.runtime import progress, shell
+from tests.support.frames import iter_frames
 from tests.support.platforms import posix_only
 from tests.support.runs import ROOT, environment
 

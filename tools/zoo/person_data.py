@@ -13,10 +13,10 @@ from person_sets import DATA, MIN_POINT_SCORE, SIZE, SUBJECT, Posture, generate_
 from recordings import Array
 
 import zoo
-from zoo.inference.chain.detection import TopDown
+from components.data.media.frame import Frame
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator
-from zoo.recordings.frame import Frame
 from zoo.training.recipe_training import train_recipe
 
 NUM_CROPS = 6000  # of the first stage; the held-out ones have later numbers

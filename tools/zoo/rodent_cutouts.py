@@ -24,6 +24,7 @@ from rodent_sets import (
 
 from components.data.generated.cameras import random_camera, record
 from components.data.generated.noise import Rng, log_uniform, random_direction, smooth_noise
+from components.data.media.frame import Frame
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
 from components.data.media.video import VideoReader
@@ -34,7 +35,6 @@ from components.data.rodents.drawing import paste
 from components.data.rodents.scenes import CROP_JITTER, IMPLANT_SHARE
 from registry.data.loader import evenly_spaced
 from zoo.distillation.self_labels import SelfLabeller
-from zoo.recordings.frame import Frame
 
 NECK, TAIL_BASE = KEYPOINT_NAMES.index("neck"), KEYPOINT_NAMES.index("tail_base")
 EARS = slice(1, 3)

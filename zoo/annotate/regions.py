@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 from components.data.formats.regions import Regions, parse_regions, read_regions, write_regions
-from components.data.media.files import is_image
+from components.data.media.files import check_exists
+from components.data.media.recording import Recording
 from components.data.store.reader import is_prepared
 from registry.data.loader import evenly_spaced
 from registry.io.folders import claim_file, sha256
 from zoo.annotate.serving import SerialSession, encode_jpeg
-from zoo.recordings.recording import ImageRecording, VideoRecording, check_exists
 
 PAGE = Path(__file__).with_suffix(".html")
 NUM_FRAMES = 8  # from all over the recording, which show whether the camera has moved
@@ -42,15 +42,14 @@ class RegionSession(SerialSession):
             raise IsADirectoryError(f"--regions '{file}' is a folder. Give a file, as rig.yaml.")
         if self.file.suffix.lower() not in (".yaml", ".yml", ".txt", ""):
             raise ValueError(f"--regions '{file}' must end in .yaml, the format that it gets.")
-        is_images = self._path.is_dir() or is_image(self._path)
-        source = ImageRecording(self._path) if is_images else VideoRecording(self._path)
+        source = Recording(self._path)
         if not (images := [frame.image for frame in source.sample(NUM_FRAMES)]):
             raise OSError(f"no frame of '{recording}' can be read. Give another recording.")
         self._size = images[0].shape[1], images[0].shape[0]
-        numbers = evenly_spaced(source.expected_length() or len(images), len(images))
+        numbers = evenly_spaced(source.expected_length or len(images), len(images))
         shown = [pair for pair in zip(numbers, images) if pair[1].shape == images[0].shape]
         self._images = [encode_jpeg(image) for _, image in shown]
-        self._captions = [_describe_frame(number, source.stated_fps()) for number, _ in shown]
+        self._captions = [_describe_frame(number, source.stated_fps) for number, _ in shown]
         self.regions: Regions | None = None
         super().__init__()
         self._load()

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 
 from components.data.media.grayscale import expand_gray
-from components.data.media.images import Frame, read_frame
+from components.data.media.images import Pixels, read_frame
 from components.data.media.video import (
     DEFAULT_FPS,
     MAX_WITHHELD_FRAMES,
@@ -23,7 +23,6 @@ from components.visualization.landmarks import UNSURE_SCORE
 from registry.type_aliases import Array
 from zoo.annotate.page_points import from_page, to_page
 from zoo.annotate.serving import SerialSession, encode_jpeg
-from zoo.recordings.recording import video_size
 from zoo.results.corrected_frames import Pose, frame_key, locate
 from zoo.results.doubtful_frames import find_doubts
 from zoo.results.drawing import TRAIL_FRAMES
@@ -65,7 +64,7 @@ class ResultSession(SerialSession):
         self.results.restore()
         self._num_frames, self._doubts = num_frames, find_doubts(tracks, num_frames)
         self._writes_at_once = True
-        self._frames: Iterator[Frame] = iter(())
+        self._frames: Iterator[Pixels] = iter(())
         self._next_frame = len(tracks.xy)  # the one that `_frames` yields next
         self._get_image = lru_cache(NUM_CACHED_IMAGES)(self._encode_image)
         super().__init__()
@@ -236,7 +235,7 @@ class ResultSession(SerialSession):
 def _open_video(path: str, tracks: Tracks) -> VideoReader:
     """Check that a video has the size of the tracks' recording, and is not shorter."""
     reader = VideoReader(path, warn=False)
-    (width, height), length = video_size(reader), reader.expected_length
+    (height, width), length = next(iter(reader)).shape[:2], reader.expected_length
     size = (width, height) if tracks.sizes is None else tuple(tracks.sizes[0])
     # The length is only an estimate unless all frames are decoded, which may take many minutes.
     if (width, height) != size or (

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 import cv2
 import numpy as np
 
+from components.data.media.frame import Frame
 from components.data.media.resize import fit_affine, fit_image, to_normalized
 from components.data.store.reader import FrameStore
 from registry.type_aliases import Array
@@ -14,7 +15,6 @@ from zoo.fewshot.labels.label_table import FrameId
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.predictor import Predictor
 from zoo.models.model import Model
-from zoo.recordings.frame import Frame
 
 
 def read_window(data: FrameStore, frame: FrameId) -> Array | None:

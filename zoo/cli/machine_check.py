@@ -256,14 +256,14 @@ def _check_video() -> Outcome:
     import av
     import numpy as np
 
-    from components.data.media.video import iter_frames
+    from components.data.media.video import VideoReader
     from components.data.media.video_writer import write_video
 
     colours = np.array([(30 * i, 220 - 25 * i, 60) for i in range(8)], np.uint8)
     frames = np.tile(colours[:, None, None], (1, 48, 64, 1))
     with tempfile.TemporaryDirectory() as folder:
         write_video(Path(folder, "check.mp4"), frames, 25)
-        decoded = list(iter_frames(Path(folder, "check.mp4")))
+        decoded = list(VideoReader(Path(folder, "check.mp4")))
     if len(decoded) != len(frames):
         return "failed", f"of {len(frames)} frames written as H.264, {len(decoded)} are read back"
     levels = np.abs(np.stack(decoded).astype(int) - frames).max()

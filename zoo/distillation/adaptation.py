@@ -15,7 +15,9 @@ import numpy as np
 
 from components.data.formats.coco import read_coco
 from components.data.formats.labels import Labels
+from components.data.media.frame import Frame
 from components.data.media.images import read_image
+from components.data.media.recording import Recording
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.store.reader import FrameStore, is_prepared
 from components.rendering.methods import finds_subject
@@ -39,13 +41,11 @@ from zoo.distillation.detectors import (
     write_frames,
 )
 from zoo.distillation.self_labels import SelfLabeller
-from zoo.inference.chain.detection import TopDown
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
+from zoo.inference.inputs import open_recordings
 from zoo.inference.people import noun_of
 from zoo.models.model import Model
-from zoo.recordings.frame import Frame
-from zoo.recordings.inputs import open_recordings
-from zoo.recordings.recording import Recording
 from zoo.training.part_training import discard_checkpoint, write_image_dataset
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
@@ -214,7 +214,7 @@ def _label_frames(
             images = reader.pick(indices)
         else:
             indices = evenly_spaced(len(recording.images), count)
-            images = map(recording.read_image, indices)
+            images = map(recording.read, indices)
         for image in track_progress(images, len(indices), f"labelling {recording.path}"):
             yield labeller, Frame(image), labeller(Frame(image))
 

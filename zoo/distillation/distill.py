@@ -10,9 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from components.data.landmark_cache import fingerprint
+from components.data.media.files import check_exists, is_single_image
+from components.data.media.recording import Recording
 from components.data.sources.find_clips import find_clips
 from components.data.store.database import STORE_FILE
 from components.data.store.reader import is_prepared
+from components.data.subjects.find import LABEL_FREE_FINDER
 from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.config.loader import load_config
@@ -43,12 +46,11 @@ from zoo.distillation.standalone import (
     prepare_data,
 )
 from zoo.distillation.students import train_student
-from zoo.inference.predictor import Predictor
-from zoo.inference.sources import crop_and_open
+from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import load
 from zoo.models.model import MAX_CROP_ASPECT, Model
 from zoo.models.publishing.as_part import describe_as_part
-from zoo.recordings.recording import Recording, check_exists, is_single_image
+from zoo.training.prepare import prepare
 
 BASE_CONFIG = "distilled_frames"
 TEACHER_DIR = "teacher"  # in the run's folder; holds the teacher's weights for train.init
@@ -162,7 +164,7 @@ def _keep_to_data(data: Path, subject: str | None, out: Path) -> None:
         files = [data / STORE_FILE]
     else:
         clips = find_clips(data, skipped=[], left_out=LeftOut(OSError))
-        files = [file for clip in clips for file in dict.fromkeys(clip.paths)]
+        files = [file for clip in clips for file in dict.fromkeys(clip.files)]
         files = [file for file in files if out.absolute() not in file.parents]
     inputs = {"the data": provenance.digest_files(files), "--subject": subject}
     if (out / CROPS_DIR).is_dir() or (out / POINTS_FILE).is_file():
@@ -203,14 +205,19 @@ def _needs_crops(model: Model, data: Path, out: Path) -> bool:
         return True
     # As in `predict`, such a model takes square images for crops.
     [clip, *_] = find_clips(data, skipped=[], left_out=LeftOut(OSError))
-    size = clip.size(0)
+    size = clip.size_of(0)
     return max(size) > MAX_CROP_ASPECT * min(size)
 
 
 def _crop_as_teacher(model: Model, data: Path, out: Path, subject: str | None) -> None:
     write_line(f"{data}: cropping to the subject, as in the teacher's training.")
-    predictor = Predictor(model.to(select_device()), subject=subject)
-    crop_and_open(predictor, data, out / CROPS_DIR, LeftOut(OSError, ValueError))
+    cropping = Cropping.of_model(model, subject=subject)
+    search: dict[str, Any] = {
+        "finder": cropping.finder or LABEL_FREE_FINDER,
+        "subject": cropping.subject,
+    }
+    options = {"crop_scale": cropping.scale}
+    prepare(data, out / CROPS_DIR, size=cropping.size, options=options, verbose=False, **search)
 
 
 def _check_can_teach(model: Model, ref: str | Path) -> None:

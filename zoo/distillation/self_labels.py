@@ -9,15 +9,15 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.labels import Labels, make_labels
+from components.data.media.frame import Frame
 from components.data.pseudo_labels import find_consensus
 from components.ops.flips import flip_order
 from registry.instances import Detections
 from registry.type_aliases import Array
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
-from zoo.recordings.frame import Frame
 
 SCALES = (1.0, 0.85, 1.18)  # of the crops that are compared
 MAX_DISAGREEMENT = 0.02  # between two thirds of the views and their median, in sides of the crop

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from components.data.media.recording import Recording
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.students.rounds import TRAINED_PARTS
 from components.data.subjects.find import STUDENT_FINDER, TRACKED_FINDER
@@ -18,7 +19,6 @@ from zoo.inference.people import PERSON, noun_of
 from zoo.inference.student import is_student, make_observer
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
-from zoo.recordings.recording import VideoRecording
 from zoo.training.prepare import prepare
 
 CONFIG = "distilled_student"
@@ -88,13 +88,13 @@ def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None
     """Return what the finder is told: the user's word, or else what the teacher knows."""
     assert model.preprocess is not None
     if subject is None and is_student(model) and data.is_file():
-        subject = _locate_subject(model, VideoRecording(data))
+        subject = _locate_subject(model, Recording(data))
     if noun_of(model) is PERSON and not model.preprocess.subject:
         return add_learned(subject, ["person"], "")
     return model.preprocess.choose_subject(subject)
 
 
-def _locate_subject(model: Model, recording: VideoRecording) -> str | None:
+def _locate_subject(model: Model, recording: Recording) -> str | None:
     """Return the box of a student's surest sighting in a few frames; None if none is sure."""
     length = len(recording.reader)
     numbers = sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})

@@ -11,6 +11,7 @@ import numpy as np
 
 from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
+from components.data.media.frame import Frame
 from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
 from components.data.motion.keyframe_choice import FrameId, select_spans
 from components.data.motion.windows import box_centers, mask_box, window_around
@@ -28,7 +29,6 @@ from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
 from zoo.inference.predictor import Predictor
 from zoo.inference.student import is_student, make_observer
 from zoo.models.model import Model
-from zoo.recordings.frame import Frame
 
 MAX_FRAMES = 240  # that the teacher sees, however long the recordings are
 DETECTOR_VIEW_SCALE = 2.0  # side of what a detector sees, in lengths of the subject

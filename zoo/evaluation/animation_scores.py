@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -10,13 +9,14 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from components.data.media.recording import Recording
 from components.metrics.keypoint_distance import KeypointDistance
 from registry.evaluation.results_table import store_notes
 from registry.findings import Finding
 from registry.runtime.progress import track_progress
 from registry.wording import format_count
+from zoo.rendering.clip_files import open_clip
 from zoo.rendering.display_aspect import Image, resize
-from zoo.rendering.driving import DrivingVideo
 
 DEFAULT_JUDGE = "named-person-v2"
 BASELINE = "unmoved picture"
@@ -51,17 +51,18 @@ def score_animation(
 
     Source: fomm sec 4; lee table 1
     """
-    first = _read_first(clip)
-    firsts = {result: _read_first(result), picture or clip: _read_first(picture or clip)}
+    opened = {path: open_clip(path) for path in dict.fromkeys((clip, result, picture or clip))}
+    firsts = {path: next(each.iter_readable()) for path, each in opened.items()}
+    first = firsts[clip]
     notes = [
         Finding("resized_animation", RESIZED, "note", path=path, size=image.shape[1::-1])
         for path, image in firsts.items()
         if image.shape != first.shape
     ]
-    length = _count_frames(result, clip)
+    length = _count_frames(opened[result], opened[clip])
     distance, unmoved = KeypointDistance(judge=judge), _to_tensor(firsts[picture or clip], first)
     table = []
-    pairs = zip(DrivingVideo(result), DrivingVideo(clip))
+    pairs = zip(opened[result].iter_readable(), opened[clip].iter_readable())
     for pair in track_progress(pairs, length, f"judging with {judge}", "frames"):
         drawn, true = (_to_tensor(frame, first) for frame in pair)
         images = torch.cat((drawn, unmoved))
@@ -96,20 +97,13 @@ def score_animation(
     ]
 
 
-def _read_first(path: Path) -> Image:
-    frames: Iterator[Image] = iter(DrivingVideo(path))
-    if (first := next(frames, None)) is None:
-        raise ValueError(f"'{path}' has no frame. Give a video, a GIF or a folder of images.")
-    return first
-
-
-def _count_frames(result: Path, clip: Path) -> int:
+def _count_frames(result: Recording, clip: Recording) -> int:
     """Return the length of both, before any time is spent on judging."""
-    own, true = (sum(1 for _ in DrivingVideo(path)) for path in (result, clip))
+    own, true = (sum(1 for _ in each.iter_readable()) for each in (result, clip))
     if own != true:
         raise ValueError(
-            f"'{result}' has {format_count(own, 'frame')}, but '{clip}' has {true}. Give the clip "
-            "that drove the animation, since they are compared frame by frame."
+            f"'{result.path}' has {format_count(own, 'frame')}, but '{clip.path}' has {true}. "
+            "Give the clip that drove the animation, since they are compared frame by frame."
         )
     return own
 

@@ -13,7 +13,8 @@ from components.data.formats.detect_format import read_labels
 from components.data.formats.frame_names import list_frames
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Region, Regions
-from components.data.media.files import is_video, natural_sort_key
+from components.data.media.files import is_video, natural_sort_key, recording_name
+from components.data.media.recording import Recording
 from components.data.sources.label_matching import (
     NoFrameError,
     RecordingFrames,
@@ -22,9 +23,8 @@ from components.data.sources.label_matching import (
 )
 from registry.assignment import match
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.recordings.frame import Array
-from zoo.recordings.recording import Recording, recording_name
 from zoo.results.tracks import Tracks, to_labels
 
 MAX_DISTANCE = 0.15  # between a given pose and the instance that it means, in sides of a crop

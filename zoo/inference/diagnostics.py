@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
 
+from components.data.media.recording import Recording
 from components.data.motion.crop_notes import format_frames
 from components.data.students.stretches import find_unsure
 from components.ops.confidence import MIN_SCORE
 from components.rendering.portrait.face_finding import OTHER_FACES
 from registry.contract import Landmarks, Outputs, need
-from registry.data.out_of_distribution import describe_out_of_distribution, warn_out_of_distribution
+from registry.data.loader import evenly_spaced
+from registry.data.out_of_distribution import (
+    NUM_CHECKED_IMAGES,
+    describe_out_of_distribution,
+    warn_out_of_distribution,
+)
 from registry.findings import Finding
 from registry.runtime import shell
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 from zoo.formatting import format_apart
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, Step
@@ -23,8 +31,6 @@ from zoo.inference.chain.pose import ForwardPass
 from zoo.inference.people import noun_of
 from zoo.models.inference_methods import autocast_to_weights
 from zoo.models.suitability import warn_if_stretched
-from zoo.recordings.frame import Array
-from zoo.recordings.recording import Recording
 from zoo.results.tracks import Tracks
 
 CUT_HINT = "It sees only the middle of each frame. Add --crop if the subject is elsewhere."
@@ -82,12 +88,22 @@ class Diagnostics:
         self.name = str(self._path) + (f" (region {chain.region.name})" if chain.region else "")
         self._min_mean_score: float = chain.pose.model.min_mean_score or 0.0
         self._recording = recording
-        self._to_check = recording.frames_to_check()
+        length = recording.expected_length or 10 * NUM_CHECKED_IMAGES
+        # A prepared set is often the training data itself.
+        self._to_check = set(
+            evenly_spaced(length, NUM_CHECKED_IMAGES * (not recording.is_prepared))
+        )
         self._num_frames = self._num_surplus = 0
         self.ood_remarks: list[str] = []
 
-    def add(self, step: Step, first_frame: int) -> None:
-        """Look at a step, whose first frame has this index in its clip."""
+    def watch(self, steps: Iterable[Step], first_frame: int) -> Iterator[Estimates]:
+        """Yield the estimates of each frame of some steps, which begin at this index of a clip."""
+        for step in steps:
+            self._add(step, first_frame)
+            first_frame += len(step.estimates)
+            yield from step.estimates
+
+    def _add(self, step: Step, first_frame: int) -> None:
         detection = self._chain.detection
         self._num_frames += len(step.detections)
         if detection.is_top_down and (limit := detection.num_individuals) is not None:
@@ -171,11 +187,6 @@ class Diagnostics:
             warn_out_of_distribution(self.ood_remarks, self.name, hint)
             if describe_out_of_distribution(self.ood_remarks, self.name, hint):
                 self.problems += ("the frames look unlike those of the training",)
-        # These were written when they were found.
-        for doubt in self._recording.list_doubts():
-            self.problems += (f"the subject is uncertain: {doubt}",)
-        if self._recording.is_replaced:
-            self.problems += ("the recording has changed since it was prepared",)
         return needs_labels
 
     def doubt(self, finding: Finding, problem: str) -> None:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Region
+from components.data.media.recording import Recording
 from registry.errors import ConfigError
 from registry.instances import Identities
 from registry.runtime.progress import write_line
@@ -24,7 +25,6 @@ from zoo.inference.anchors import (
 )
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.tracking import Tracking
-from zoo.recordings.recording import Recording
 
 
 class Followed(NamedTuple):

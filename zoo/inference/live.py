@@ -10,20 +10,21 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.frame import Frame
 from components.data.motion.windows import draw_mask
-from components.data.students.following import Follower, Observer, Sighting
 from registry.advice import public_function
 from registry.instances import Detections
 from registry.runtime.modules import eval_mode
 from registry.runtime.progress import write_line
 from registry.subjects import Mask
-from zoo.inference.chain.detection import TopDown, WholeFrames
+from registry.type_aliases import Array
+from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown, WholeFrames
 from zoo.inference.chain.presence import OnlinePresence
 from zoo.inference.chain.zoom import choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
-from zoo.inference.student import is_student, make_observer, to_points
+from zoo.inference.student import StudentChain, is_student
 from zoo.models.model import Model
-from zoo.recordings.frame import Array, Frame
 
 WARM_UP_SIZE = (640, 480)
 NUM_CROWDED_FRAMES = 5
@@ -52,7 +53,7 @@ class LivePredictor:
     Each keeps its row, also if others come into view. Use one object per camera, from one thread.
 
     The constructor does all slow work, so that the first frame takes as long as any other. On a
-    CPU, light U-Nets and students run in ONNX Runtime if that is installed. A student that has
+    CPU, light U-Nets and students run in ONNX Runtime. A student that has
     lost its subject searches the whole frame now and then, which takes some tens of times as long.
 
     Args:
@@ -82,10 +83,7 @@ class LivePredictor:
     """
 
     presence: float | None = None
-    _observer: Observer | None = None  # of a student, which needs none of the other stages
-    _model: Any = None
-    _follower: Any = None
-    _seen: tuple[Sighting | None, tuple[int, int]] | None = None  # and the size of that frame
+    _seen: tuple[Estimates, tuple[int, int]] | None = None  # and the size of that frame
 
     @public_function
     def __init__(
@@ -105,11 +103,11 @@ class LivePredictor:
         )
         self._noun = predictor.noun
         self.names: list[str] = list(predictor.model.keypoints["names"])
-        if is_student(predictor.model):
-            self._set_up_student(predictor.model, min_score, examples)
-            return
+        self._is_student = is_student(predictor.model)
         with eval_mode(predictor.model):
             self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
+        if isinstance(self._chain, StudentChain):
+            self._chain = replace(self._chain, search_interval=SEARCH_INTERVAL)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
         self._min_score = max(min_score, predictor.model.predict_thresholds.min_keypoint_score)
         self.zoom = self._chain.zoom
@@ -121,21 +119,12 @@ class LivePredictor:
         frame = examples[0] if examples else Frame(np.zeros((height, width, 3), "u1"))
         # The frame may show no animal, and the pose network must warm up nevertheless.
         whole = replace(self._chain, detection=WholeFrames(predictor.preprocess, 1))
-        self.reset()
         for _ in range(NUM_WARM_UP_CALLS):
-            self(frame.image)
-            predictor.check_min_score(whole.step([frame]).estimates[0].keypoint_scores)
-        self.reset()
-
-    def _set_up_student(self, model: Model, min_score: float, examples: list[Frame]) -> None:
-        self._model, self._min_score, self.zoom = model, min_score, 1.0
-        with eval_mode(model):
-            self._observer = make_observer(model)
-        blank = Frame(np.zeros((*WARM_UP_SIZE[::-1], 3), np.uint8))
-        for frame in NUM_WARM_UP_CALLS * (examples or [blank]):
             self.reset()
-            self._follow(frame)
-        if examples and not self.presence:
+            self(frame.image)
+            if isinstance(self._chain.detection, TopDown):
+                whole.step([frame])
+        if examples and self.presence == 0:
             write_line("the model does not see its subject in the example. Check it, and bgr.")
         self.reset()
 
@@ -145,30 +134,18 @@ class LivePredictor:
         Raises:
             ValueError: the model is no student, or has had no frame.
         """
-        if self._seen is None:
+        if self._seen is None or not self._is_student:
             raise ValueError("only a student gives masks here, once it has been given a frame.")
         found, size = self._seen
-        if found is None:
+        if found.masks is None:
             return np.zeros(size[::-1], bool)
-        return draw_mask(Mask(found.mask, found.window), (0, 0, *size), size)
-
-    def _follow(self, frame: Frame) -> Poses:
-        with eval_mode(self._model):
-            found = self._follower.step(frame.image)
-        self._seen = found, (frame.image.shape[1], frame.image.shape[0])
-        self.presence = found.presence if found else 0.0
-        points = np.full((1, len(self.names), 3), np.nan, np.float32)
-        if found is not None:
-            points[0] = to_points(found)
-        points[points[..., 2] < self._min_score, :2] = np.nan
-        return Poses(points[..., :2], points[..., 2])
+        [mask] = found.masks
+        return draw_mask(Mask(mask.to_pixels(), mask.window), (0, 0, *size), size)
 
     def reset(self) -> None:
         """Forget which animal has which row, and where it was, as before a new trial."""
-        if self._observer is not None:
-            self._follower = Follower(self._observer, search_interval=SEARCH_INTERVAL)
-            self._seen = self.presence = None
-            return
+        self._chain = self._chain.restart()
+        self._seen = self.presence = None
         self._track = self._tracking.start()
         self._keep_present = OnlinePresence(self._chain.pose.model.predict_thresholds)
         self._expected: Array | None = None
@@ -188,15 +165,17 @@ class LivePredictor:
         Raises:
             ValueError: the frame is of another type or shape.
         """
-        if self._observer is not None:
-            return self._follow(self._to_frame(frame))
+        given = self._to_frame(frame)
         chain = replace(self._chain, zoom=self.zoom)
         if isinstance(chain.detection, TopDown):
             chain = replace(chain, detection=replace(chain.detection, expected=self._expected))
         with eval_mode(chain.pose.model):
-            step = chain.step([self._to_frame(frame)])
+            step = chain.step([given])
         self._mention_others(step.detections[0])
         found = self._keep_present(step.estimates[0])
+        self._seen = found, given.image.shape[1::-1]
+        if self._is_student:
+            self.presence = float(found.scores.sum())
         self._expected = np.median(found.xy, axis=1)
         rows = self._track(found)
         self._num_rows = max(self._num_rows, int(rows.max(initial=0)) + 1)

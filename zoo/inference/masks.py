@@ -11,7 +11,9 @@ import cv2
 import numpy as np
 import torch
 
+from components.data.media.files import recording_name
 from components.data.media.grayscale import expand_gray
+from components.data.media.recording import Recording
 from components.data.media.resize import fit_image
 from components.data.motion.windows import MIN_SIDE, window_around
 from components.rendering.animation import Rendering
@@ -22,10 +24,9 @@ from registry.runtime.modules import eval_mode
 from registry.runtime.progress import track_progress
 from registry.subjects import Box
 from registry.type_aliases import Array
+from zoo.inference.crops.prepared import PreparedRecording
 from zoo.inference.student import is_student
 from zoo.models.model import Model
-from zoo.recordings.prepared import PreparedRecording
-from zoo.recordings.recording import Recording, recording_name
 from zoo.results.masks import ABSENT, WHITE, Masks, MaskSpool
 from zoo.results.source_frames import iter_images, list_predicted
 from zoo.results.tracks import Tracks
@@ -42,8 +43,6 @@ def check_has_masks(model: Model, recording: Recording) -> None:
         return
     if recording.is_prepared:
         problem = "and none is stored with its crops. Crop the recording itself, with --subject X,Y"
-    elif recording.is_single_image:
-        problem = "and a subject finder needs several frames. Give a clip, or a factorized model"
     else:
         problem = "but a subject finder can. Add --crop"
     raise ConfigError(f"the model draws no masks for '{recording.path}', {problem}.")
@@ -161,7 +160,7 @@ def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: 
     spool = MaskSpool()
     keys = np.full(tracks.xy.shape[:2], ABSENT)
     views = _iter_views(model, recording, tracks)
-    views = track_progress(views, recording.expected_length(), "drawing masks")
+    views = track_progress(views, recording.expected_length, "drawing masks")
     while batch := list(islice(views, batch_size)):
         places, pixels, windows = zip(*batch)
         images = torch.from_numpy(np.stack(pixels)).movedim(-1, 1) / WHITE

@@ -8,11 +8,12 @@ from typing import NamedTuple
 
 import numpy as np
 
-from zoo.inference.chain.detection import TopDown
+from components.data.media.frame import Frame
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.loop import Chain
 from zoo.models.model import Model
-from zoo.recordings.frame import Array, Frame
 
 SHOULDERS, HIPS = ("left_shoulder", "right_shoulder"), ("left_hip", "right_hip")
 ARMS = (*SHOULDERS, "left_wrist", "right_wrist")  # models of four-legged animals have paws

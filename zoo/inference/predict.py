@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
@@ -14,11 +14,13 @@ import numpy as np
 import torch
 
 from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
+from components.data.media.files import check_exists, recording_name
 from components.data.media.own_results import CORRECTIONS_SUFFIX
-from components.data.subjects.selection import SubjectLike, format_selection
+from components.data.media.recording import Recording
+from components.data.subjects.selection import SubjectLike
 from registry.advice import public_function
 from registry.findings import Finding
-from registry.io.folders import LeftOut, claim_file
+from registry.io.folders import LeftOut
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.modules import unwrap_model
@@ -26,23 +28,11 @@ from registry.runtime.precision import EXACT, NetworkPrecision
 from registry.runtime.progress import write_line
 from registry.type_aliases import PathLike
 from zoo.inference.corrections import keep_corrected_frames, keep_corrections, read_swaps
+from zoo.inference.inputs import Source, check_source, list_inputs, locate, open_input
 from zoo.inference.masks import check_has_masks, with_masks
 from zoo.inference.predictor import Predictor
-from zoo.inference.sources import (
-    Source,
-    check_source,
-    crop_and_open,
-    needs_crops,
-    open_input,
-    open_source,
-    should_crop,
-)
-from zoo.inference.student import is_student
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
-from zoo.recordings.cropping import list_croppable
-from zoo.recordings.inputs import expand_folder_of_videos
-from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.corrected_frames import read_corrections
 from zoo.results.mask_files import MaskFiles
 from zoo.results.output_folder import OutputFolder, without_overlays
@@ -118,10 +108,8 @@ def predict(
             like the files of a folder. An image is a path, a PIL image, a NumPy array (H, W, 3) or
             a tensor (3, H, W), in RGB or gray, of integers or of floats in [0, 1]. For several
             recordings, use :func:`predict_recordings`.
-        crop: first crop to the subjects, for a model that was trained on such crops and has
-            no detector. They are cut while the frames are read; points are in pixels of the frame.
-            By default, only a model whose config has ``data.crop_at_inference`` crops, as one of
-            ``discovery_pose`` does, and never a single image. A student needs no crops.
+        crop: whether a subject finder first crops the frames; points are still in their pixels.
+            By default it does if the model has learned from such crops, and has no detector.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
             recording's own timestamps take precedence. Images are decoded over time only with it.
         min_score: points with a lower confidence become NaN.
@@ -167,23 +155,30 @@ def predict(
         ``tracks.xy[:, 0, tracks.names.index("nose")]`` is the path of the nose, (T, 2).
     """
     given = check_source(source)
-    subject = None if subject is None else format_selection(subject)
-    crop = needs_crops(crop, finder, subject, [given])
-    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    options |= {"identities": identities, "regions": regions}
-    options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
-    options |= {"finder": finder, "subject": subject}
     predictor = make_predictor(
-        model, device, batch_size=batch_size, num_individuals=num_individuals, **options
+        model,
+        device,
+        crop=crop,
+        fps=fps,
+        min_score=min_score,
+        smooth=smooth,
+        batch_size=batch_size,
+        num_individuals=num_individuals,
+        identities=identities,
+        regions=regions,
+        frames=frames,
+        fill_gaps=fill_gaps,
+        flow_interval=flow_interval,
+        finder=finder,
+        subject=subject,
     )
-    with open_source(predictor, given, crop) as recordings:
-        recording = next(recordings)
-        if next(recordings, None) is not None:
-            raise ValueError(
-                f"'{given}' holds several recordings. Give one of them, or use "
-                "zoo.predict_recordings, which yields the tracks of each."
-            )
-        return _find_tracks(predictor, recording, masks)
+    first, *others = list_inputs(predictor, [given])
+    if others or len(recordings := open_input(predictor, first)) > 1:
+        raise ValueError(
+            f"'{given}' holds several recordings. Give one of them, or use "
+            "zoo.predict_recordings, which yields the tracks of each."
+        )
+    return _find_tracks(predictor, recordings[0], masks)
 
 
 @public_function
@@ -191,21 +186,9 @@ def predict_recordings(
     model: Model | PathLike,
     source: PathLike | Iterable[Source],
     *,
-    crop: bool | None = None,
-    fps: float | None = None,
-    min_score: float = 0.0,
-    smooth: int = 0,
     device: str | None = None,
-    batch_size: int = 16,
-    num_individuals: int | None = None,
-    identities: str | Path | None = None,
-    regions: str | Path | None = None,
-    frames: slice | range | None = None,
-    fill_gaps: int = 0,
-    flow_interval: int | None = None,
-    finder: str | Mapping[str, Any] | None = None,
-    subject: SubjectLike | None = None,
     masks: bool = False,
+    **options: Any,
 ) -> Iterator[Tracks]:
     """Yield the tracks of each of several recordings; the model is loaded only once.
 
@@ -215,22 +198,17 @@ def predict_recordings(
     """
     is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
     sources = [check_source(each) for each in cast(Any, [source] if is_one else source)]
-    subject = None if subject is None else format_selection(subject)
-    crop = needs_crops(crop, finder, subject, sources)
-    if not crop:
-        groups = (expand_folder_of_videos(s) if isinstance(s, Path) else [s] for s in sources)
-        sources = [each for group in groups for each in group]
-    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    options |= {"identities": identities, "regions": regions}
-    options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
-    options |= {"finder": finder, "subject": subject}
-    predictor = make_predictor(
-        model, device, batch_size=batch_size, num_individuals=num_individuals, **options
-    )
-    for given in sources:
-        with open_source(predictor, given, crop) as recordings:
-            for recording in recordings:
-                yield _find_tracks(predictor, recording, masks)
+    predictor = make_predictor(model, device, **options)
+    inputs, left_out = list_inputs(predictor, sources), LeftOut(OSError, ValueError)
+    for given in inputs:
+        # A file that the user has not named must not cost the rest of its folder.
+        is_named = any(given is each for each in sources)
+        with nullcontext() if is_named else left_out.trying(given):
+            recordings = open_input(predictor, given)
+            while recordings:  # each is let go, with its timestamps, when it is done
+                yield _find_tracks(predictor, recordings.pop(0), masks)
+    if len(left_out.errors) == len(inputs):
+        left_out.raise_first()
 
 
 def predict_to_files(
@@ -238,26 +216,14 @@ def predict_to_files(
     inputs: Sequence[str | Path],
     out: str | Path,
     *,
-    batch_size: int = 16,
     formats: Sequence[str] = (),
-    smooth: int = 0,
-    min_score: float = 0.0,
-    crop: bool | None = None,
-    fps: float | None = None,
     video: bool = True,
     amp: bool = False,
     launcher: str = "none",
-    num_individuals: int | None = None,
-    identities: str | Path | None = None,
-    regions: str | Path | None = None,
-    frames: slice | range | None = None,
-    fill_gaps: int = 0,
-    flow_interval: int | None = None,
-    finder: str | Mapping[str, Any] | None = None,
-    subject: SubjectLike | None = None,
     masks: bool = False,
     cutout: str | None = None,
     on_error: Callable[[str, Exception], None] | None = None,
+    **options: Any,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
 
@@ -272,10 +238,7 @@ def predict_to_files(
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
             is never overwritten, and corrections of an earlier result are kept. The other formats
             of an earlier result are written again.
-        batch_size, smooth, min_score, fps, num_individuals, identities, regions, frames, fill_gaps,
-            flow_interval, finder, subject: as for :func:`predict`.
         formats: keys of `components.data.formats.result_formats.FORMATS` to write beside the CSV.
-        crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         masks: also write the folder ``NAME_masks``, as :meth:`zoo.Masks.save` does.
         cutout: also write the subjects on a transparent background, as ``NAME_cutout`` in the
             format ``webm``, ``mov`` or ``png``. Images always give a folder of PNG files.
@@ -284,29 +247,21 @@ def predict_to_files(
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
         on_error: if any input has succeeded, this is called at the end with each of the others and
             its error, which is then not raised.
+        options: the others of :func:`predict`. Crops are kept in ``out``, and used again.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not take images.
         OSError, ValueError: an input cannot be read, or a result cannot be written.
     """
-    subject = None if subject is None else format_selection(subject)
-    crop = needs_crops(crop, finder, subject, list(map(Path, inputs)))
-    if not crop:  # which makes one set of a folder's videos
-        inputs = [each for path in inputs for each in expand_folder_of_videos(Path(path))]
-    paths = list({Path(path).absolute(): Path(path) for path in inputs}.values())
-    for path in paths:
+    for path in map(Path, inputs):
         check_exists(path)
     if Path(out).exists() and not Path(out).is_dir():
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)
-    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    options |= {"identities": identities, "regions": regions}
-    options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
-    options |= {"finder": finder, "subject": subject}
-    predictor = make_predictor(
-        ref, None, batch_size=batch_size, num_individuals=num_individuals, **options
-    )
+    predictor = make_predictor(ref, None, **options)
+    listed = list_inputs(predictor, list(map(Path, inputs)))
+    paths = list({path.absolute(): path for path in listed}.values())
     predictor.amp = amp and fast_bfloat16(best_device(), backward=False)
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
@@ -314,17 +269,13 @@ def predict_to_files(
     folder, left_out = OutputFolder(Path(out), paths), LeftOut(OSError, ValueError)
     is_batch, has_result = len(paths) > 1, False
     # All inputs are opened now, so that a bad one is named before hours of work on the others.
-    opened: dict[Path, list[Recording] | None] = {}  # None is yet to be cropped
+    opened: dict[Path, list[Recording]] = {}
     own = paths[rank::world_size]
     for path in paths:
         named = [path]
         with left_out.trying(path, announce=is_batch) if path in own else suppress(*left_out.kinds):
-            if should_crop(predictor, path, crop):
-                named += list_croppable(path)
-                opened[path] = None
-            else:
-                opened[path] = recordings = open_input(predictor, path)
-                named = [recording.path for recording in recordings]
+            opened[path] = open_input(predictor, path)
+            named = [recording.path for recording in opened[path]]
         if world_size > 1:  # a name depends on those before it, and all ranks must agree
             for each in named:
                 folder.result_name(each)
@@ -332,21 +283,20 @@ def predict_to_files(
     for path in own:
         if path not in opened:
             folder.result_name(path)  # so that no name changes once this input is repaired
-        elif opened[path] is None:
-            crops = folder.root / f"{folder.result_name(path)}_cropped"
-            with left_out.trying(path, announce=is_batch), claim_file(crops):
-                path, opened[crops] = crops, crop_and_open(predictor, path, crops, left_out)
-        pending = opened.pop(path, None) or []
+        pending = opened.pop(path, [])
         is_batch |= len(pending) > 1
         while pending:  # each is let go, with its timestamps, when it is done
             name, result = folder.result_name(pending[0].path), None
             recording = pending.pop(0)
             source, is_photo = recording.path, recording.is_single_image
-            with left_out.trying(recording.path, announce=is_batch), folder.claim(name):
-                result = _write_results(
-                    predictor, path, recording, folder, formats, video, masks, cutout
-                )
-            del recording
+            crops = None if is_photo else folder.root / f"{name}_cropped"
+            with (
+                left_out.trying(recording.path, announce=is_batch),
+                folder.claim(name),
+                locate(predictor, recording, crops) as located,
+            ):
+                outputs = formats, video, masks, cutout
+                result = _write_results(predictor, path, name, located, folder, *outputs)
             if result is not None:
                 has_result = True
                 unread = result.stated - result.frames
@@ -381,15 +331,17 @@ def make_predictor(model: Model | PathLike, device: str | None, **options: Any) 
 
 
 def _find_tracks(predictor: Predictor, recording: Recording, masks: bool) -> Tracks:
-    if masks:
-        check_has_masks(predictor.model, recording)
-    tracks = predictor.run(recording, recording_name(recording.path)).tracks
-    return with_masks(tracks, recording, predictor.model if masks else None, predictor.batch_size)
+    with locate(predictor, recording) as located:
+        if masks:
+            check_has_masks(predictor.model, located)
+        tracks = predictor.run(located, recording_name(recording.path)).tracks
+        return with_masks(tracks, located, predictor.model if masks else None, predictor.batch_size)
 
 
 def _write_results(
     predictor: Predictor,
     input_path: Path,
+    name: str,
     recording: Recording,
     folder: OutputFolder,
     formats: Sequence[str],
@@ -398,10 +350,10 @@ def _write_results(
     cutout: str | None,
 ) -> PredictionResult:
     """Run the model on one recording, then write its overlays and tables."""
-    name, resume_files = folder.result_name(recording.path), {}
+    resume_files = {}
     folder.protect(recording.images)
     folder.check_names(name)
-    if not recording.is_images:
+    if not (recording.is_images or recording.is_single_image):
         for clip in recording.clips:
             stem = f"{name}_{clip}" if recording.is_prepared else name
             resume_files[clip] = folder.check_free(f"{stem}_landmarks.unfinished")
@@ -419,7 +371,7 @@ def _write_results(
     if masks or cutout:
         tracks = with_masks(tracks, recording, predictor.model, predictor.batch_size)
     # Programs read the CSV by position, and that of a prepared set has no width and height.
-    size_columns = not recording.is_prepared
+    size_columns = not recording.is_prepared or recording.is_single_image
     renewed = folder.earlier_formats(name, earlier)
     tracks, is_proofread = keep_corrections(
         folder.root,
@@ -436,7 +388,9 @@ def _write_results(
         )
         write_line(Finding("no_frame_rate", message, "info", name=recording.path))
     overlays = (
-        write_overlays(recording, tracks, folder, name) if video or recording.is_images else ()
+        write_overlays(recording, tracks, folder, name)
+        if video or recording.is_images or recording.is_single_image
+        else ()
     )
     folder.remove_outdated_overlays(name, tracks, overlays, size_columns=size_columns)
     table, *files = folder.write(
@@ -455,7 +409,7 @@ def _write_results(
         file.unlink()
     is_missing = np.isnan(tracks.xy[tracks.predicted, ..., 0])
     num_frames, top_down = len(is_missing), predictor.top_down
-    looks = recording.is_prepared or top_down or is_student(predictor.model)
+    looks = recording.is_prepared or predictor.finds_subjects
     num_absent = int(is_missing.all(axis=(1, 2)).sum()) if looks else 0
     is_counted = tracks.regions is not None or bool(top_down and top_down.given_count)
     return PredictionResult(
@@ -465,7 +419,7 @@ def _write_results(
         drawn=overlays,
         frames=num_frames,
         landmarks=len(tracks.names),
-        stated=num_frames + recording.num_unreadable(),
+        stated=num_frames + recording.num_unreadable,
         absent=num_absent,
         smoothed=prediction.smoothing_distance,
         checked=len(prediction.ood_remarks),

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -16,14 +17,19 @@ from torch import Tensor
 
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
+from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
-from components.data.motion.cuts import CutDetector
+from components.data.media.part import to_part
+from components.data.media.recording import Recording
 from components.data.students.following import Observer
-from components.data.students.stretches import SURE_PRESENCE
+from components.data.subjects.selection import SubjectLike, format_selection
 from registry.build import build
+from registry.contract import need
 from registry.errors import ConfigError
 from registry.findings import Finding
+from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
+from registry.io.provenance import digest_files
 from registry.limits import MAX_BATCH_SIZE, MAX_INDIVIDUALS, MAX_SMOOTHED_FRAMES, refuse_above
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
@@ -37,27 +43,29 @@ from registry.runtime.precision import (
 )
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
+from registry.type_aliases import Array
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
-from zoo.inference.chain.detection import Detection, TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import Locator, TopDown, WholeFrames
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
-from zoo.inference.chain.resume_file import read_precision
+from zoo.inference.chain.resume_file import EstimateLog, read_precision
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
+from zoo.inference.crops.cropping import Cropping
+from zoo.inference.crops.prepared import PreparedRecording
 from zoo.inference.diagnostics import Diagnostics, score_shown_keypoints
 from zoo.inference.identities import Followed, GivenIdentities
 from zoo.inference.people import PERSON, noun_of
-from zoo.inference.resume_keys import ResumeKeys
-from zoo.inference.search import Search, in_region, iter_estimates, with_shortcuts
-from zoo.inference.student import add_findings, follow_recording, is_student, make_observer
+from zoo.inference.search import Search, estimate_clip, in_region, with_shortcuts
+from zoo.inference.student import StudentChain, is_student, make_observer
+from zoo.inference.student_findings import add_findings
+from zoo.inference.timing import find_times, report_ignored
 from zoo.models.model import Model
-from zoo.recordings.frame import Array, Frame
-from zoo.recordings.part import to_part
-from zoo.recordings.prepared import PreparedRecording
-from zoo.recordings.recording import Recording, report_ignored
+from zoo.models.preprocess import Preprocess
+from zoo.results.fingerprint import UNKNOWN_CONTENT, take_fingerprint
 from zoo.results.tracks import Tracks
 from zoo.results.zones import find_crossings
 
@@ -78,22 +86,32 @@ class Prediction:
     problems: tuple[str, ...] = ()  # a few words on each reason to distrust the points
 
 
+class _Tracked(NamedTuple):
+    """The individuals of one clip, and how they follow the identities that a person has given."""
+
+    points: Array  # (length, N, K, 3)
+    switches: list[PossibleIdSwitch]
+    given: Labels | None
+    followed: list[Followed]
+
+
 class Predictor:
-    """A model with the user's options: detect -> crop -> pose -> track -> decode -> ``Tracks``.
+    """A model with the user's options: locator -> crop -> network -> tracker -> ``Tracks``.
 
     The model chooses the stages, by the attributes of :class:`registry.protocols.TopDownModel`.
 
     Args:
         model: a loaded model; it runs on the device that it is on.
         name: that of the model, for messages.
-        batch_size, fps, min_score, smooth, num_individuals, identities, regions, frames, fill_gaps,
-            flow_interval, finder, subject: as for :func:`zoo.predict`.
+        batch_size, crop, fps, min_score, smooth, num_individuals, identities, regions, frames,
+            fill_gaps, flow_interval, finder, subject: as for :func:`zoo.predict`.
         amp: whether to autocast to bfloat16.
 
     Attributes:
         top_down: the stage that detects and crops; None if the model has no detector.
         noun: what messages call the model's subjects.
-        regions, part: for ``Recording.restrict``, which the caller applies before :meth:`run`.
+        cropping: the subject finder that locates its crops; None if it needs none.
+        regions, part: to which :meth:`restrict` limits a recording before :meth:`run`.
 
     Raises:
         ConfigError: the model does not find landmarks in images, or ``num_individuals`` is not
@@ -108,6 +126,7 @@ class Predictor:
         name: str = "the model",
         *,
         batch_size: int = 16,
+        crop: bool | None = None,
         fps: float | None = None,
         min_score: float = 0.0,
         smooth: int = 0,
@@ -119,7 +138,7 @@ class Predictor:
         fill_gaps: int = 0,
         flow_interval: int | None = None,
         finder: str | Mapping[str, Any] | None = None,
-        subject: str | None = None,
+        subject: SubjectLike | None = None,
     ) -> None:
         if flow_interval is not None and flow_interval not in range(1, MAX_FLOW_INTERVAL + 1):
             raise ValueError(
@@ -147,9 +166,19 @@ class Predictor:
                 f"{name} does not find landmarks in images. Give a model of images with an "
                 "image_size."
             )
+        if min_score and not _has_scores(model, preprocess):
+            raise ConfigError("this model has no confidence scores. Leave out --min-score.")
         self.model, self.preprocess = model, preprocess
-        self.finder = preprocess.choose_finder(finder, subject)
-        self.subject = preprocess.choose_subject(subject) if regions is None else subject
+        self.given_subject = None if subject is None else format_selection(subject)
+        self.is_finder_given = finder is not None or subject is not None
+        if crop is False and self.is_finder_given:
+            raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
+        self.finds_subjects = model.instance_detector is not None or is_student(model)
+        is_asked = bool(crop) or self.is_finder_given
+        self.cropping: Cropping | None = None
+        if is_asked or (crop is None and model.crop_scale and not self.finds_subjects):
+            self.cropping = Cropping.of_model(model, finder, self.given_subject, regions)
+            self.cropping.is_implied = not is_asked
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self.flow_interval = flow_interval and int(flow_interval)
@@ -183,7 +212,6 @@ class Predictor:
             raise ConfigError(
                 f"{name} has no detector, so it cannot count {noun.many}. Leave out --individuals."
             )
-        self._resume_keys = ResumeKeys(model, self.top_down)
 
     @cached_property
     def _tracker(self) -> Any:
@@ -195,11 +223,16 @@ class Predictor:
     def _device(self) -> torch.device:
         return next(self.model.parameters()).device
 
-    @property
-    def crop_scale(self) -> float | None:
-        """Side of the training crops in lengths of their subject; None if it saw whole frames."""
-        detector = self.model.ood_detector
-        return None if detector is None else detector.room
+    def restrict(self, recording: Recording) -> None:
+        """Apply the user's regions and frames; raise ValueError if they do not suit a recording."""
+        if self.regions is not None and self.top_down is None and not recording.is_prepared:
+            for region in (region for region in self.regions.regions if region.animals > 1):
+                raise ValueError(
+                    f"the region '{region.name}' has {region.animals} {self.noun.many}, but this "
+                    "model has no detector to tell them apart. Add --crop, or use a model from "
+                    "`keypoint-zoo fit`."
+                )
+        recording.restrict(self.regions, self.part)
 
     def make_chain(
         self,
@@ -223,6 +256,9 @@ class Predictor:
                 is measured. Without it, they are taken to be as large as in training.
             plan: the precisions of its networks. By default, they compute as the model does.
         """
+        if is_student(self.model):
+            whole, pose = WholeFrames(self.preprocess, 1), PoseEstimator(self.model)
+            return StudentChain(whole, pose, observer=self._observer, is_ordered=is_video)
         if plan is None:
             with use_precision(EXACT):
                 plan = choose_precision(self.model, self._device, amp=self.amp)
@@ -264,19 +300,16 @@ class Predictor:
         """Find the landmarks in all frames of a recording.
 
         Args:
-            recording: from :func:`zoo.recordings.inputs.open_recordings`.
+            recording: from :func:`zoo.inference.inputs.locate`.
             name: begins the names of its frames.
             resume_files: by clip, a file to which points are appended as they are found, and from
                 which an interrupted call resumes. The caller deletes them.
             proofread: identities from an earlier result, which count unless labels give any.
-
-        Raises:
-            ConfigError: ``min_score`` is set, but the model has no scores.
         """
         if self._layout is not None and recording.size is not None:
             self._layout.check_size(recording.size, recording.path)
         with eval_mode(self.model):
-            prediction = self._run(recording, name, resume_files, proofread)
+            prediction = self._run(recording, name, resume_files or {}, proofread)
         tracks, problems = prediction.tracks, prediction.problems
         if self._layout is not None:
             for size in () if tracks.sizes is None else np.unique(tracks.sizes, axis=0).tolist():
@@ -290,122 +323,144 @@ class Predictor:
         self,
         recording: Recording,
         name: str,
-        resume_files: Mapping[int, Path] | None,
+        resume_files: Mapping[int, Path],
         proofread: Labels | None,
     ) -> Prediction:
-        is_video = self.fps is not None or recording.is_from_video()
-        if is_student(self.model):
-            return self._run_student(recording, name, resume_files or {}, is_video)
+        is_video = self.fps is not None or recording.is_from_video
         if (self.flow_interval or 1) > 1 and not is_video and not recording.is_single_image:
             reason = "the flow follows images only as a recording, with --fps."
             report_ignored(recording.path, "--flow-interval", reason)
-        plan = choose_precision(
+        plan = self._choose_precision(recording, resume_files)
+        searches = self._make_searches(recording, is_video, plan)
+        points, seen = [], []
+        for clip in recording.clips:
+            log = self._open_log(searches[0].chain, recording, clip, resume_files.get(clip))
+            by_region, cuts = estimate_clip(searches, recording, clip, log)
+            del log
+            release_freed_memory()  # of the threads, whose heaps the later stages cannot use
+            if isinstance(recording, PreparedRecording):
+                lost = recording.find_lost_frames(clip)
+                by_region = [each.select(~np.isin(each.frames, lost)) for each in by_region]
+            seen += [by_region.copy()] if is_student(self.model) else []
+            tracked = self._track(searches, by_region, cuts, recording, is_video, proofread)
+            points.append(tracked.points)
+        tracks = self._make_tracks(recording, name, recording.merge_clips(points))
+        count = tracks.xy.shape[1]
+        tracks = replace(
+            tracks,
+            tracked=is_video or all(search.keeps_identities() for search in searches),
+            doubtful=(*tracked.switches, *recording.doubtful),
+            individuals=self._identities.name(recording, count, tracked.given, tracked.followed),
+            predicted_frames=recording.predicted_frames(len(tracked.points)),
+        )
+        if is_student(self.model):
+            is_from_fit = self.model.min_mean_score is not None
+            tracks, problems, needs_labels = add_findings(tracks, seen, recording, is_from_fit)
+        else:
+            problems, needs_labels = self._diagnose(searches, tracks, recording, is_video)
+        problems += _list_problems(recording, tracks)
+        tracks, distance = self._filter(tracks, recording, is_video)
+        num_followed = sum(each.num_poses for each in tracked.followed)
+        return Prediction(
+            tracks,
+            distance,
+            [remark for search in searches for remark in search.diagnostics.ood_remarks],
+            needs_labels,
+            self._identities.labels is None and 0 < num_followed == len(proofread or ()),
+            plan.precision,
+            plan.networks,
+            tuple(dict.fromkeys(problems)),
+        )
+
+    def _choose_precision(
+        self, recording: Recording, resume_files: Mapping[int, Path]
+    ) -> PrecisionPlan:
+        if is_student(self.model):  # it has no backbone
+            return PrecisionPlan(self.model)
+        return choose_precision(
             self.model,
             self._device,
-            begun=read_precision((resume_files or {}).values()),
+            begun=read_precision(resume_files.values()),
             sample=partial(self._sample_inputs, recording),
             num_frames=_count_frames(recording),
             amp=self.amp,
         )
-        searches = self._make_searches(recording, is_video, plan)
-        points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
-        for clip in recording.clips:
-            cut_detector = CutDetector()
-            iter_from = partial(
-                iter_estimates, searches, self.check_min_score, recording, clip, cut_detector
-            )
-            if resume_files:
-                file = self._resume_keys.make_file(
-                    resume_files[clip], searches[0].chain, recording, clip
-                )
-                everywhere = file.collect(iter_from)
-            else:
-                everywhere = Estimates.concatenate(iter_from(0))
-            release_freed_memory()  # of the threads, whose heaps the later stages cannot use
-            length = len(everywhere.counts) // len(searches)
-            predicted = recording.predicted_frames(length)
-            cuts = cut_detector.frames
-            _report_cuts(recording, cuts if predicted is None else predicted[cuts].tolist())
-            given = self._identities.select(recording, length, proofread)
-            sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None
-            lost = recording.find_lost_frames(clip)
-            columns, followed = list[Array](), []
-            if (fps := self.fps or recording.stated_fps()) and recording.part is not None:
-                fps /= recording.part.step
-            by_region = [everywhere.take_frames(i, len(searches)) for i in range(len(searches))]
-            del everywhere  # an hour has hundreds of MB, which must not be held twice
-            for search in searches:
-                estimates, thresholds = by_region.pop(0), self.model.predict_thresholds
-                estimates = estimates.select(find_present(estimates, thresholds, is_video))
-                search.check(recording, estimates, is_video)
-                tracking = replace(search.tracking, cuts=cuts)
-                identities, own = self._identities.track(
-                    tracking, estimates, given, fps, search.chain.region, search.name
-                )
-                first = sum(column.shape[1] for column in columns)
-                # Doubts of different regions cannot be compared, so they keep their ranks.
-                moments = identities.possible_switches
-                switches += enumerate(_renumber(each, predicted, first) for each in moments)
-                individuals, count = identities.individuals, search.tracking.num_individuals
-                pairs = search.chain.pairs
-                fuse = search.chain.flow_interval > 1
-                columns.append(
-                    decode(estimates, individuals, count, is_video, thresholds, pairs, cuts, fuse)
-                )
-                is_kept = (individuals >= 0) & ~np.isin(estimates.frames, lost)
-                search.scores.append(score_shown_keypoints(estimates, sizes)[is_kept])
-                followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
-            points.append(columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1))
-        tracks = self._make_tracks(recording, name, recording.merge_clips(points))
-        is_tracked = is_video or all(search.keeps_identities() for search in searches)
-        ranked = (moment for _, moment in sorted(switches, key=lambda item: item[0]))
-        tracks = replace(
-            tracks,
-            tracked=is_tracked,
-            doubtful=(*ranked, *recording.cuts()),
-            individuals=self._identities.name(recording, tracks.xy.shape[1], given, followed),
-            predicted_frames=predicted,
+
+    def _open_log(
+        self, chain: Chain, recording: Recording, clip: int, file: Path | None
+    ) -> EstimateLog:
+        """Return what an earlier call has found, if nothing has changed that this depends on."""
+        if file is None:
+            return EstimateLog(chain.pose.shape)
+        regions = recording.regions and recording.regions.to_dict()
+        key = (
+            *(self._weights_digest, self.model.predict_thresholds),
+            *(self._digest_files(*recording.files), clip, regions, recording.part),
+            *(chain.pose.num_peaks, chain.zoom, chain.flow_interval, chain.describes),
+            *(chain.detection.num_individuals, getattr(chain.detection, "given_count", None)),
         )
+        return EstimateLog(chain.pose.shape, file, ascii(key), chain.pose.precision)
+
+    @cached_property
+    def _digest_files(self) -> Callable[..., str]:
+        return cache(lambda *files: digest_files(files))  # all clips of a set share one file
+
+    @cached_property
+    def _weights_digest(self) -> str:
+        digest = hashlib.sha256()
+        for name, value in sorted(self.model.state_dict().items()):
+            digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
+        return digest.hexdigest()
+
+    def _track(
+        self,
+        searches: Sequence[Search],
+        by_region: list[Estimates],
+        cuts: Sequence[int],
+        recording: Recording,
+        is_video: bool,
+        proofread: Labels | None,
+    ) -> _Tracked:
+        """Turn the estimates of a clip, which it takes out of their list, into individuals."""
+        length, thresholds = len(by_region[0].counts), self.model.predict_thresholds
+        predicted = recording.predicted_frames(length)
+        _report_cuts(recording, cuts if predicted is None else predicted[list(cuts)].tolist())
+        given = self._identities.select(recording, length, proofread)
+        sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None
+        if (fps := self.fps or recording.stated_fps) and recording.part is not None:
+            fps /= recording.part.step
+        columns, followed, switches = list[Array](), [], list[tuple[int, PossibleIdSwitch]]()
+        for search in searches:
+            estimates, chain = by_region.pop(0), search.chain  # an hour has hundreds of MB
+            estimates = estimates.select(find_present(estimates, thresholds, is_video))
+            search.check(recording, estimates, is_video)
+            tracking = replace(search.tracking, cuts=cuts)
+            identities, own = self._identities.track(
+                tracking, estimates, given, fps, chain.region, search.name
+            )
+            first = sum(column.shape[1] for column in columns)
+            # Doubts of different regions cannot be compared, so they keep their ranks.
+            moments = identities.possible_switches
+            switches += enumerate(_renumber(each, predicted, first) for each in moments)
+            individuals, count = identities.individuals, tracking.num_individuals
+            options = thresholds, chain.pairs, cuts, chain.flow_interval > 1
+            columns.append(decode(estimates, individuals, count, is_video, *options))
+            search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
+            followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
+        points = columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1)
+        ranked = [moment for _, moment in sorted(switches, key=lambda item: item[0])]
+        return _Tracked(points, ranked, given, followed)
+
+    def _diagnose(
+        self, searches: Sequence[Search], tracks: Tracks, recording: Recording, is_video: bool
+    ) -> tuple[list[str], bool]:
+        """Say what the searches have noticed; return the problems, and if labels are needed."""
         if len(searches) == 1:
             searches[0].diagnostics.compare_with_training(tracks, is_video)
-        tracks, distance = self._filter(tracks, recording, is_video)
-        can_crop = self.crop_scale and self.top_down is None and not recording.is_single_image
-        hint = "Add --crop: it was trained on crops around the subject." if can_crop else ""
+        lacks_crops = self.model.crop_scale and not (self.top_down or self.cropping)
+        hint = "Leave out --no-crop: it has learned from crops." if lacks_crops else ""
         needs_labels = [s.diagnostics.report(np.concatenate(s.scores), hint) for s in searches]
-        remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
-        num_followed = sum(each.num_poses for each in followed)
-        is_anchored = self._identities.labels is None and 0 < num_followed == len(proofread or ())
-        problems = dict.fromkeys(each for s in searches for each in s.diagnostics.problems)
-        return Prediction(
-            tracks,
-            distance,
-            remarks,
-            any(needs_labels),
-            is_anchored,
-            plan.precision,
-            plan.networks,
-            tuple(problems),
-        )
-
-    def _run_student(
-        self, recording: Recording, name: str, resume_files: Mapping[int, Path], is_video: bool
-    ) -> Prediction:
-        count = self.model.keypoints["count"]
-        followed = follow_recording(
-            self._observer, recording, count, is_video, resume_files, self._resume_keys
-        )
-        tracks = self._make_tracks(recording, name, followed.points)
-        tracks = replace(
-            tracks,
-            doubtful=tuple(recording.cuts()),
-            individuals=self._identities.name(recording, tracks.xy.shape[1], None, []),
-            predicted_frames=recording.predicted_frames(followed.num_looked),
-        )
-        is_from_fit = self.model.min_mean_score is not None
-        tracks, problems = add_findings(tracks, followed, recording, is_from_fit)
-        needs_labels = is_from_fit and bool(np.nanmean(followed.presence) < SURE_PRESENCE)
-        tracks, distance = self._filter(tracks, recording, is_video)
-        return Prediction(tracks, distance, [], needs_labels, problems=tuple(problems))
+        return [each for s in searches for each in s.diagnostics.problems], any(needs_labels)
 
     @cached_property
     def _observer(self) -> Observer:
@@ -426,7 +481,6 @@ class Predictor:
             fitting = (f.image for f in frames if f.image.shape[1::-1] == regions.frame_size)
             return [Frame(regions.paint_outside(image)) for image in fitting]
 
-        length = recording.expected_length()
         whole = self.make_chain(
             _count_frames(recording),
             is_video=is_video,
@@ -444,9 +498,9 @@ class Predictor:
         has_scenery = is_video and self.model.predict_thresholds.scenery_tolerance
         if has_scenery and whole.detection.is_top_down and (frames := sample(NUM_ZOOM_FRAMES)):
             chains = [chain.with_scenery(frames) for chain in chains]
-        is_ordered = is_video or recording.is_numbered()
+        is_ordered = is_video or recording.is_numbered
         trackings = [self.make_tracking(chain, is_ordered) for chain in chains]
-        has_several_images = recording.is_images and (length or 0) > 1
+        has_several_images = recording.is_images and recording.expected_length > 1
         is_tracked = any(tracking.tracker is not None for tracking in trackings)
         zoom_each = whole.detection.is_top_down and not is_video and has_several_images
         describes = is_tracked and self._tracker.uses_appearance
@@ -470,11 +524,6 @@ class Predictor:
             tracks = tracks.fill_gaps(self.fill_gaps)
         return tracks, distance
 
-    def check_min_score(self, scores: Array) -> None:
-        """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""
-        if self.min_score and scores.size and np.isnan(scores).all():
-            raise ConfigError("this model has no confidence scores. Leave out --min-score.")
-
     def _make_tracks(self, recording: Recording, name: str, points: Array) -> Tracks:
         """Return the tracks of points (T, N, K, 3), of which it blanks the unwanted in place."""
         if (regions := recording.regions) is not None:
@@ -483,7 +532,7 @@ class Predictor:
         min_score = max(self.min_score, self.model.predict_thresholds.min_keypoint_score)
         points[points[..., 2] < min_score, :2] = np.nan
         num_frames = len(points)
-        fps, times = recording.timing(num_frames, self.fps)
+        fps, times = find_times(recording, num_frames, self.fps)
         # A recording without animals has the same columns as any other.
         has_scores = "landmarks.score" in self.model.infers or np.isfinite(points[..., 2]).any()
         return Tracks(
@@ -498,12 +547,14 @@ class Predictor:
             times=times,
             calibrated=bool(self.model.calibrated),
             regions=regions,
-            source_digest=recording.fingerprint(),
+            source_digest=take_fingerprint(
+                recording.media(), UNKNOWN_CONTENT if recording.is_replaced else None
+            ),
         )
 
     def _sample_inputs(self, recording: Recording, count: int) -> list[Tensor]:
         """Return up to so many images (3, H, W) of a recording, cut as the model would get them."""
-        detection: Detection = self.top_down or WholeFrames(self.preprocess, 1)
+        detection: Locator = self.top_down or WholeFrames(self.preprocess, 1)
         if isinstance(recording, PreparedRecording):
             crops = recording.sample_crops(count)
         else:
@@ -528,11 +579,33 @@ class Predictor:
         return self._accelerated[plan.precision]
 
 
+def _has_scores(model: Model, preprocess: Preprocess) -> bool:
+    """Return whether a model gives scores, which a plugin need not declare."""
+    if "landmarks.score" in model.infers:
+        return True
+    blank = np.zeros((*as_pair(preprocess.image_size), 3), np.uint8)
+    return need(model.predict(blank), "landmarks").score is not None
+
+
 def _count_frames(recording: Recording) -> int | None:
     """Return the expected length of a recording, in which each region counts as a frame."""
     regions = None if recording.is_prepared else recording.regions
-    length = recording.expected_length()
-    return length and length * (len(regions.regions) if regions else 1)
+    return recording.expected_length * (len(regions.regions) if regions else 1) or None
+
+
+def _list_problems(recording: Recording, tracks: Tracks) -> list[str]:
+    """Return a few words on each doubt about the crops; these were written when they were found."""
+    problems = [f"the subject is uncertain: {doubt}" for doubt in recording.doubts]
+    if recording.is_replaced:
+        problems.append("the recording has changed since it was prepared")
+    if getattr(recording, "needs_subject", False) and np.isnan(tracks.xy).all():
+        message = (
+            "{name}: no subject was found, so it has no points. Point at one with --subject X,Y, "
+            "or give --no-crop if it fills the frames."
+        )
+        write_line(Finding("nothing_found", message, name=recording.path))
+        problems.append("no subject was found")
+    return problems
 
 
 def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:

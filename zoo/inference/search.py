@@ -1,27 +1,32 @@
-"""The search of one region of a recording, or of its whole frames, and the loop over several."""
+"""The search of one region of a recording, or of its whole frames, and the loop that feeds them."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import math
+from collections import deque
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
 import numpy as np
 
 from components.data.formats.regions import Region
+from components.data.media.frame import Frame
+from components.data.media.recording import Recording
 from components.data.motion.cuts import CutDetector
 from registry.findings import Finding
-from registry.image_size import as_pair
 from registry.runtime.progress import write_line
+from registry.runtime.threads import is_thread_safe
+from registry.type_aliases import Array
+from zoo.inference.chain.backend import share_cores
 from zoo.inference.chain.cuts import watch_cuts
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
+from zoo.inference.chain.locators import TopDown
+from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.resume_file import EstimateLog
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.people import PERSON, find_turn, noun_of
-from zoo.recordings.frame import Array, Frame
-from zoo.recordings.recording import Recording
 
 
 @dataclass
@@ -50,7 +55,7 @@ class Search:
         """Say if no animal was found, and give up tracking in images that seem unrelated."""
         name, tracking = self.name, self.tracking
         noun = noun_of(self.chain.pose.model)
-        if not len(estimates.scores):
+        if not len(estimates.scores) and self.chain.detection.is_top_down:
             message = "{name}: no {noun} was found. If it shows one, it needs labels."
             if noun is PERSON:
                 message += " The bundled models often miss people whose waist is not in the frame."
@@ -81,41 +86,57 @@ class Search:
         return is_continuous(estimates, thresholds.max_sequence_step)
 
 
-def iter_estimates(
-    searches: Sequence[Search],
-    check_scores: Callable[[Array], None],
-    recording: Recording,
-    clip: int,
-    cut_detector: CutDetector,
-    start: int,
-) -> Iterator[Estimates]:
-    """Yield the estimates of a clip, a few frames at a time, but for the first ``start``.
+def estimate_clip(
+    searches: Sequence[Search], recording: Recording, clip: int, log: EstimateLog
+) -> tuple[list[Estimates], list[int]]:
+    """Pass those frames of a clip through each search's chain that a log does not have yet.
 
-    With regions, each region of a frame counts as a frame of the estimates.
+    This is the only loop over the frames of a prediction; each is decoded once for all regions.
+
+    Returns:
+        The estimates of each search, and the frames that follow a cut.
     """
+    count, num_stored = len(searches), len(log)
     chains = [search.chain for search in searches]
-    first = start // len(chains)
     # A resumed run begins where a task does, so that it has the same keyframes.
-    if chains[0].detection.is_top_down and recording.size is not None:
-        first -= first % frames_per_task(chains, recording.size)
-    elif chains[0].flow_interval > 1:
-        preprocess = chains[0].pose.model.preprocess
-        assert preprocess is not None
-        first -= first % frames_per_task(chains, as_pair(preprocess.image_size))
+    size = recording.size or (1, 1)  # the tasks of crops do not depend on it
+    first = num_stored // count
+    first -= first % math.lcm(*(chain.frames_per_task(size) for chain in chains))
+    chains = [
+        chain.restart(log.to_estimates().take_frames(i, count).head(first))
+        for i, chain in enumerate(chains)
+    ]
+    cuts = CutDetector()
     frames: Iterator[Frame]
     if chains[0].films_people:  # cuts are not stored, so a resumed run finds them again
-        frames = islice(watch_cuts(recording.iter_frames(clip, 0), cut_detector), first, None)
+        frames = islice(watch_cuts(recording.iter_frames(clip, 0), cuts), first, None)
     else:
         frames = recording.iter_frames(clip, first)
-    for steps in stream_together(chains, frames):
-        found = [each for frame in zip(*(step.estimates for step in steps)) for each in frame]
-        if new := found[max(start - first * len(chains), 0) :]:
-            estimates = Estimates.concatenate(new)
-            check_scores(estimates.keypoint_scores)
-            yield estimates
-        for search, step in zip(searches, steps):
-            search.diagnostics.add(step, first)
-        first += len(steps[0].estimates)
+    with share_cores(is_thread_safe(chains[0].pose.model)) as mapper:
+        columns = [
+            search.diagnostics.watch(chain.stream(own, mapper), first)
+            for search, chain, own in zip(searches, chains, _share(frames, count))
+        ]
+        in_turns = (each for row in zip(*columns, strict=True) for each in row)
+        log.extend(islice(in_turns, num_stored - first * count, None))
+    everywhere = log.to_estimates()
+    return [everywhere.take_frames(i, count) for i in range(count)], cuts.frames
+
+
+def _share(frames: Iterator[Frame], count: int) -> list[Iterator[Frame]]:
+    """Return copies of an iterator. ``itertools.tee`` would hold dozens of frames that are done."""
+    queues = [deque[Frame]() for _ in range(count)]
+
+    def follow(own: deque[Frame]) -> Iterator[Frame]:
+        while True:
+            if not own:
+                if (frame := next(frames, None)) is None:
+                    return
+                for queue in queues:
+                    queue.append(frame)
+            yield own.popleft()
+
+    return list(map(follow, queues))
 
 
 def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:

@@ -218,10 +218,14 @@ class Model(nn.Module):
         return result
 
     @property
+    def crop_scale(self) -> float | None:
+        """Side of its training crops in lengths of their subject; None if it saw whole frames."""
+        return None if self.ood_detector is None else self.ood_detector.room
+
+    @property
     def takes_crops(self) -> bool:
         """Whether its own methods, and an exported file, expect a crop around one animal."""
-        crop_scale = None if self.ood_detector is None else self.ood_detector.room
-        return self.instance_detector is not None or bool(crop_scale)
+        return self.instance_detector is not None or bool(self.crop_scale)
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
         # pickle cannot look up a generated class by its name, but it can look up the pipeline's

@@ -16,6 +16,7 @@ from torch import Tensor
 from torch.nn.functional import interpolate
 
 from components.data.media.grayscale import expand_gray
+from components.data.media.image_stack import RANGE_TOLERANCE
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from components.data.subjects.selection import add_learned, names_class
@@ -29,7 +30,6 @@ ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
 Images = ImageLike | Iterable[ImageLike]
 
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
-RANGE_TOLERANCE = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
 MAX_ASPECT_ERROR = 0.05  # a tensor within this share of the expected proportions has them
 RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_KEY, CROP_SIZE_KEY, SUBJECT_KEY)
 

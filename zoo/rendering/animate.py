@@ -15,6 +15,7 @@ import torch
 from torch import Tensor
 
 from components.data.media.displayed import read_displayed
+from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
@@ -32,12 +33,13 @@ from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
 from registry.runtime.progress import track_progress, write_line
 from registry.wording import format_count
+from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
 from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer
+from zoo.rendering.clip_files import iter_same_size, open_clip, write_alike
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
-from zoo.rendering.driving import DrivingVideo
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
 from zoo.rendering.subject_windows import SubjectWindows
 
@@ -174,7 +176,7 @@ def animate(
         drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
     picture = read_displayed(source, background=drawing.background)
-    video = DrivingVideo(driving, drawing.background)
+    video = open_clip(driving, drawing.background)
     whole = Drawing(model, ref, driving_box if chooses_person else None)
     if is_relative:
         _check_length(video, reference_frame or 0, is_portrait)
@@ -185,11 +187,10 @@ def animate(
         iter_crops = partial(_iter_crops, model, video, faces.driving_window())
         inputs = _Inputs(drawing.canvas(faces.crop_picture()), iter_crops)
     else:
-        crop_scale = model.ood_detector.room if model.ood_detector else None
         follows = crop and not is_portrait  # a portrait follows its face in any case
-        finder = model.preprocess.choose_finder(finder, subject)
-        search = crop_scale, video.background, finder, model.preprocess.choose_subject(subject)
-        windows = SubjectWindows(driving, video.fps, *search) if follows else None
+        windows = (
+            SubjectWindows(video, Cropping.of_model(model, finder, subject)) if follows else None
+        )
         canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
         own_size = renders.driver is not None and renders.working_size is not None
         inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)
@@ -259,11 +260,11 @@ def _check_has_subject(model: Model, drawing: Drawing, inputs: _Inputs, path: Pa
     raise errors[0]
 
 
-def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) -> None:
+def _check_length(video: Recording, reference_frame: int, is_portrait: bool) -> None:
     """Refuse a reference frame that a video lacks, and warn if it has no other."""
     if reference_frame < 0:
         raise ValueError(f"--reference-frame counts from 0, so it cannot be {reference_frame}.")
-    count = sum(1 for _ in islice(video, reference_frame + 2))
+    count = sum(1 for _ in islice(video.iter_readable(), reference_frame + 2))
     if count <= reference_frame:
         raise ValueError(
             f"'{video.path}' has {format_count(count, 'frame')}, so --reference-frame must be "
@@ -281,7 +282,7 @@ def _check_length(video: DrivingVideo, reference_frame: int, is_portrait: bool) 
 def _write(
     out: Path,
     source: Path,
-    video: DrivingVideo,
+    video: Recording,
     inputs: _Inputs,
     outputs: Iterable[tuple[Image, Outputs, int]],
     layer: str,
@@ -307,25 +308,23 @@ def _write(
                 yield _side_by_side(canvas, first, shown.picture, render)
             count += 1
 
-    video.write_alike(out, iter_frames(), source)
-    for error in sorted(video.errors):
-        write_line(f"left out: {error}")
+    write_alike(video, out, iter_frames(), source)
     return count
 
 
-def _iter_crops(model: Any, video: DrivingVideo, window: Crop) -> Iterator[tuple[Image, Image]]:
+def _iter_crops(model: Any, video: Recording, window: Crop) -> Iterator[tuple[Image, Image]]:
     """Yield a window of each driving frame, and what the model sees of it."""
-    for frame in video.iter_same_size():
+    for frame in iter_same_size(video):
         crop = Canvas(frame, window, cv2.BORDER_REPLICATE).region
         yield crop, model.preprocess.fitted(crop)[0]
 
 
 def _iter_seen(
-    drawing: Drawing, video: DrivingVideo, windows: SubjectWindows | None, own_size: bool
+    drawing: Drawing, video: Recording, windows: SubjectWindows | None, own_size: bool
 ) -> Iterator[tuple[Image, Image]]:
     """Yield each driving frame, and what the model sees of it."""
     keeps_size = own_size and windows is None
-    for number, frame in enumerate(video.iter_same_size() if keeps_size else video):
+    for number, frame in enumerate(iter_same_size(video) if keeps_size else video.iter_readable()):
         if keeps_size:
             yield frame, drawing.canvas(frame).region
         elif windows is None:

@@ -13,10 +13,7 @@ import cv2
 import numpy as np
 import torch
 
-from components.data.media.displayed import iter_displayed
 from components.data.media.resize import fit_image, to_normalized, to_pixels
-from components.data.media.skipped_files import report_all_but_images
-from components.data.subjects.find import MOTION_FINDER
 from components.rendering.animation import as_renders, find_poses
 from components.rendering.methods import finds_subject
 from components.visualization.images import write_png
@@ -28,10 +25,11 @@ from registry.limits import MAX_EDITED_FRAMES
 from registry.optional_methods import accepts
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
+from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
 from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer
+from zoo.rendering.clip_files import open_clip
 from zoo.rendering.display_aspect import Image, resize
-from zoo.rendering.driving import DrivingVideo
 from zoo.rendering.factorization import ALL_LAYERS, draw_factorization
 from zoo.rendering.subject_windows import SubjectWindows
 
@@ -85,8 +83,7 @@ class Editor:
         self._subject = subject
         self._windows: dict[str | Path, SubjectWindows] = {}
         inputs = list(inputs)
-        for path in inputs:
-            report_all_but_images(Path(path))
+        self._clips = {path: open_clip(Path(path), self._drawing.background) for path in inputs}
         fitted = chain.from_iterable(map(self._iter_fitted, inputs))
         self.frames, self.affines, self.origins = zip(*islice(fitted, MAX_EDITED_FRAMES))
         self.canvas = lru_cache(maxsize=8)(self._open_canvas)
@@ -94,23 +91,13 @@ class Editor:
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
         self._renderer = lru_cache(maxsize=1)(self.make_renderer)
 
-    def _read(self, path: str | Path) -> Iterator[Image]:
-        return iter_displayed(path, background=self._drawing.background)
-
     def _iter_fitted(self, path: str | Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
         """Yield each frame of an input as the model sees it, with its affine and its origin."""
         preprocess = self._drawing.preprocess
-        crop_scale = self.model.ood_detector.room if self.model.ood_detector else None
         if self._crops:
-            background = self._drawing.background
-            fps = DrivingVideo(Path(path), background).fps
-            finder = preprocess.choose_finder(None, self._subject)
-            if finder == {"type": MOTION_FINDER}:  # it finds nothing in a single picture
-                finder = None
-            subject = preprocess.choose_subject(self._subject)
-            search = crop_scale, background, finder, subject, MAX_EDITED_FRAMES
-            self._windows[path] = SubjectWindows(Path(path), fps, *search)
-        for position, frame in enumerate(self._read(path)):
+            cropping = Cropping.of_model(self.model, subject=self._subject)
+            self._windows[path] = SubjectWindows(self._clips[path], cropping, MAX_EDITED_FRAMES)
+        for position, frame in enumerate(self._clips[path]):
             if self._crops:
                 window = self._windows[path].window(position)
                 image, affine = fit_image(
@@ -122,7 +109,7 @@ class Editor:
                 self._drawing.check([image if self._crops else frame], path)
                 is_whole = not (self._crops or preprocess.crop) and len(frame) != frame.shape[1]
                 is_whole &= not self._finds_subject
-                if is_whole and crop_scale and self._renders.working_size:
+                if is_whole and self.model.crop_scale and self._renders.working_size:
                     message = "the model expects a crop, and '{path}' is none. Add --crop."
                     write_line(Finding("crop_expected", message, path=path))
             yield image, affine, (path, position)
@@ -161,7 +148,7 @@ class Editor:
         path, position = self.origins[number]
 
         def read() -> Image:
-            return next(islice(self._read(path), position, None))
+            return next(islice(self._clips[path], position, None))
 
         if self._crops:
             return self._windows[path].canvas(position, read())

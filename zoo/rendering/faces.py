@@ -10,6 +10,7 @@ import cv2
 import torch
 from torch import Tensor
 
+from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop
 from components.data.motion.windows import window_around
 from components.pipelines.portrait import Portrait
@@ -19,8 +20,8 @@ from registry.errors import ConfigError
 from registry.findings import Finding, warn
 from registry.runtime.progress import write_line, write_status
 from zoo.rendering.canvas import Canvas, Drawing, to_crop
+from zoo.rendering.clip_files import iter_same_size
 from zoo.rendering.display_aspect import Image
-from zoo.rendering.driving import DrivingVideo
 
 DEFAULT_FACE_MODEL = "flow-portraits"
 # The side of a crop of VoxCeleb, in sides of the head window. FOMM's authors add a tenth on each
@@ -62,7 +63,7 @@ class FacePair:
         self,
         model: Any,
         picture: Image,
-        video: DrivingVideo,
+        video: Recording,
         box: Box | None,
         driving_box: Box | None,
         reference_frame: int | None,
@@ -75,7 +76,7 @@ class FacePair:
             )
         self._picture = picture
         self._video = video
-        self._frame_size = next(iter(video)).shape[1::-1]
+        self._frame_size = next(video.iter_readable()).shape[1::-1]
         self._reference_frame = reference_frame
         self._clip = Clip(self._read, video.expected_length)
         self._search = model.make_face_search()
@@ -121,7 +122,7 @@ class FacePair:
         return _frame_heads(heads, self._frame_size)
 
     def _read(self, numbers: Sequence[int]) -> Iterator[Tensor]:
-        for number, frame in zip(range(numbers[-1] + 1), self._video.iter_same_size()):
+        for number, frame in zip(range(numbers[-1] + 1), iter_same_size(self._video)):
             if number in numbers:
                 yield self._to_tensor([frame])
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import numpy as np
 
-from components.data.media.displayed import iter_displayed
 from components.layers.condition import Choice, find_condition
 from components.pipelines.pose_forecast import PoseForecast
 from components.visualization.images import BORDER_COLOURS
@@ -24,7 +23,7 @@ from registry.wording import format_count
 from zoo.models.load import best_device, load
 from zoo.rendering.animate import check_paths
 from zoo.rendering.canvas import Drawing
-from zoo.rendering.driving import DrivingVideo, write_clip
+from zoo.rendering.clip_files import find_uneven_times, open_clip, write_clip
 
 FINAL_SECONDS = 0.8  # over which the frame rate at a clip's end is measured
 ASSUMED_FPS = "'{path}' has no timestamps, so it counts as {fps:g} frames per second. Give --fps."
@@ -82,16 +81,16 @@ def forecast(
         raise ConfigError(f"{ref} needs --condition with {layer.describe()}.")
     options: dict[str, Any] = {} if layer is None else {"condition": layer.parse(condition, 1)}
     drawing = Drawing(model, ref, box)
-    video = DrivingVideo(clip, drawing.background)
-    times = video.uneven_times() if fps is None else None
-    if fps is None and isinstance(model, PoseForecast) and not video.has_times:
+    video = open_clip(clip, drawing.background)
+    times = find_uneven_times(video) if fps is None else None
+    if fps is None and isinstance(model, PoseForecast) and video.stated_fps is None:
         write_line(Finding("assumed_fps", ASSUMED_FPS, "note", path=clip, fps=video.fps))
     fps = fps or _measure_final_rate(times) or video.fps
     stride, least, most = 1, model.frames, model.frames
     if isinstance(model, PoseForecast):  # it sees a time, whatever the frame rate
         stride, least, most = model.choose_frames(fps)
         options |= {"fps": fps, "stride": stride}
-    context = list(deque(iter_displayed(clip, background=drawing.background), maxlen=most))
+    context = list(deque(video, maxlen=most))
     if len(context) < least:
         raise ValueError(
             f"'{clip}' has {format_count(len(context), 'frame')}, but {ref} must see {least}."

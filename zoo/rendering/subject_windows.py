@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import islice, pairwise
-from pathlib import Path
-from typing import Any
 
 import cv2
 import numpy as np
 
-from components.data.media.displayed import iter_displayed
-from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_image
-from components.data.media.transparency import Colour
+from components.data.media.recording import Recording
+from components.data.media.resize import Crop, fit_image
 from components.data.motion.moving_background import DISTANCES, MovingBackground, View, widen_mask
 from components.data.motion.windows import box_centers, draw_mask, window_around
 from components.data.subjects.find import (
@@ -27,13 +24,12 @@ from components.data.subjects.find import (
 )
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import shrink
-from components.data.subjects.selection import divide_selection
 from registry.build import build
 from registry.findings import with_origin
-from registry.framing import WHITE
 from registry.image_size import ImageSize
 from registry.runtime.progress import write_line
 from registry.subjects import SubjectTrack
+from zoo.inference.crops.cropping import Cropping
 from zoo.rendering.canvas import Canvas
 from zoo.rendering.display_aspect import Image
 
@@ -46,35 +42,24 @@ class SubjectWindows:
     Where no subject is visible, the window stays where it was.
 
     Args:
-        path: video, GIF or folder of images.
-        fps: its frames per second.
-        crop_scale: side of a window in lengths of its subject; None for the default.
-        background: the colour behind transparent pixels; None for the stored ones.
-        finder, subject: as for ``zoo.predict``.
+        clip: the video.
+        cropping: the finder with its settings.
         max_frames: look only at so many of the first frames.
 
     Raises:
         ValueError: the video has no subject, or several at a time.
     """
 
-    def __init__(
-        self,
-        path: Path,
-        fps: float,
-        crop_scale: float | None,
-        background: Colour | None = WHITE,
-        finder: str | Mapping[str, Any] | None = None,
-        subject: str | None = None,
-        max_frames: int | None = None,
-    ) -> None:
-        self._finder = build(finder_config(finder or LABEL_FREE_FINDER), "finder", "detectors")
-        [selection] = divide_selection(subject, [path])
+    def __init__(self, clip: Recording, cropping: Cropping, max_frames: int | None = None) -> None:
+        finder = cropping.choose_finder(clip) or finder_config(LABEL_FREE_FINDER)
+        self._finder = build(dict(finder), "finder", "detectors")
+        path, fps, selection = clip.path, clip.fps, cropping.select(clip)
         check_classes(self._finder, selection)
         self._labels = selection.labels or selection.learned_labels
-        self._crop_scale = crop_scale or DEFAULT_CROP_SCALE
+        self._crop_scale = cropping.scale
 
         def read() -> Iterator[Image]:
-            return islice(iter_displayed(path, set(), background), max_frames)
+            return islice(clip.iter_readable(), max_frames)
 
         self._read = read
         with contextlib.closing(Footage(read, fps, self._crop_scale, selection, path)) as footage:
@@ -99,7 +84,7 @@ class SubjectWindows:
                 self._boxes[:] = track.crops[0]
             self._boxes[track.start :] = track.crops[-1]
             self._boxes[track.start : track.frames.stop] = track.crops
-        self._shape = next(iter_displayed(path, set())).shape
+        self._shape = next(read()).shape
         self._backdrops = []
         if not (found.has_rough_masks or footage.camera.takes_photographs):
             masked = (track for track in tracks if track.masks)

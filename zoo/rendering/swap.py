@@ -11,14 +11,13 @@ import numpy as np
 
 from components.data.media.frame_iterators import list_images
 from components.data.media.limits import MAX_IMAGE_PIXELS
-from components.data.media.video import VideoReader
+from components.data.media.recording import Recording
 from components.visualization.images import write_png
 from registry.errors import ConfigError
 from registry.findings import KeypointZooWarning, warn, with_origin
 from registry.io.folders import PICTURE, claim_file
 from registry.limits import MAX_SWAPPED_PICTURES
 from registry.runtime.progress import track_progress
-from zoo.recordings.recording import is_single_image
 from zoo.rendering.display_aspect import Image
 from zoo.rendering.edit_pose import Editor
 
@@ -51,18 +50,16 @@ def swap(
     Source: factorized fig 5; keypointgan fig 11
     """
     with claim_file(Path(out), PICTURE, inputs=images):
-        _check_count(sum(_count_frames(Path(path)) for path in images))
+        _check_count(
+            sum(
+                Recording(Path(path), list_images(Path(path)) or None).expected_length
+                for path in images
+            )
+        )
         editor = Editor(ref, images, box, crop=crop, subject=subject)
         _check_count(len(editor.frames))  # a video's header may understate its length
         write_png(Path(out), _draw_grid(editor), synthetic=True)
     return len(editor.frames)
-
-
-def _count_frames(path: Path) -> int:
-    """Return about how many pictures an input has, without decoding any."""
-    if path.is_dir():
-        return len(list_images(path))
-    return 1 if is_single_image(path) else VideoReader(path).expected_length
 
 
 def _check_count(count: int) -> None:

@@ -10,6 +10,7 @@ import numpy as np
 from PIL import Image
 
 from components.data.media.own_results import DRAWN_FILE_SUFFIXES, OVERLAY_NOTE, is_own_result
+from components.data.media.recording import Recording
 from components.data.media.video import MAX_PLAYBACK_FPS
 from components.data.media.video_writer import (
     TRANSPARENT_SUFFIXES,
@@ -21,7 +22,6 @@ from components.visualization.images import write_png
 from registry.io.folders import CLIP, check_output
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
-from zoo.recordings.recording import Recording
 from zoo.results.drawing import TRAIL_FRAMES, draw_tracks, marker_reference_size
 from zoo.results.masks import WHITE
 from zoo.results.png_folder import write_png_folder

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from components.data.media.own_results import CUTOUT_SUFFIXES, MASKS_SUFFIX
+from components.data.media.recording import Recording
 from registry.findings import Finding
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import Recording
 from zoo.results.clips import save_cutout
 from zoo.results.output_folder import OutputFolder
 from zoo.results.png_folder import check_replaceable

@@ -15,7 +15,13 @@ from pathlib import Path
 from components.data.formats.csv_tables import escape_cell, time_decimals
 from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
 from components.data.formats.result_formats import FORMATS, check_formats, write_result
-from components.data.media.own_results import DRAWN_FILE_SUFFIXES, OVERLAY_SUFFIXES, TABLE_SUFFIX
+from components.data.media.files import recording_name
+from components.data.media.own_results import (
+    DRAWN_FILE_SUFFIXES,
+    OVERLAY_SUFFIXES,
+    TABLE_SUFFIX,
+    name_of_drawn,
+)
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import (
@@ -30,7 +36,6 @@ from registry.io.folders import (
 from registry.migrations.results import FORMER_RECORD_SUFFIXES
 from registry.runtime.precision import EXACT
 from registry.runtime.progress import write_line
-from zoo.recordings.recording import name_of_drawn, recording_name
 from zoo.results.result_record import (
     PRECISION_SUFFIX,
     RECORD_SUFFIX,

@@ -17,6 +17,7 @@ from components.data.media.own_results import (
     OVERLAY_NOTE,
     TABLE_SUFFIX,
 )
+from components.data.media.recording import Recording
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks
 from registry.io.atomic import rename_with_retry
@@ -24,7 +25,6 @@ from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.package.writer import staging_folder
-from zoo.recordings.recording import ImageRecording, Recording, VideoRecording
 from zoo.results.clips import save_overlay
 from zoo.results.corrected_frames import (
     CorrectedFrame,
@@ -233,7 +233,7 @@ class ResultFiles:
         if not self._outdated_overlay.is_file():
             return None
         write_line(f"Drawing {self._overlay} again. Ctrl-C leaves {self._outdated_overlay.name}.")
-        video = VideoRecording(Path(self.tracks.source))
+        video = Recording(Path(self.tracks.source))
         with claim_file(self.table):
             if not self._outdated_overlay.is_file():  # predict has replaced the result meanwhile
                 return None
@@ -246,9 +246,7 @@ class ResultFiles:
         picture, folder = (self.root / f"{self.name}_landmarks{end}" for end in (".png", ""))
         if not self.has_changed or not (picture.is_file() or folder.is_dir()):
             return None
-        recording = ImageRecording(images[0])
-        if folder.is_dir():
-            recording.path, recording.images = images[0].parent, images
+        recording = Recording(images[0].parent if folder.is_dir() else images[0], images)
         with claim_file(self.table):
             write_overlays(recording, self.tracks, OutputFolder(self.root, images), self.name)
         return folder if folder.is_dir() else picture
@@ -277,11 +275,9 @@ def write_overlays(
             continue
         if recording.is_images and tracks.xy.shape[1] == 1 and not (tracks.regions or tracks.zones):
             scores = None if tracks.scores is None else tracks.scores[t, 0]
-            image = draw_landmarks(
-                recording.read_image(t), tracks.xy[t, 0], tracks.edges, scores=scores
-            )
+            image = draw_landmarks(recording.read(t), tracks.xy[t, 0], tracks.edges, scores=scores)
         else:
-            image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
+            image = draw_tracks(recording.read(t), tracks, t, size, trail=0)
         stem = name if file == recording.path else f"{name}_landmarks/{stems[t]}"
         paths.append(folder.reserve(f"{stem}_landmarks.png"))
         write_png(paths[-1], image, note=OVERLAY_NOTE)

@@ -9,12 +9,12 @@ from typing import Any
 import numpy as np
 
 from components.data.media.grayscale import expand_gray
+from components.data.media.image_stack import is_path
+from components.data.media.recording import Recording
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.store.reader import is_prepared
 from registry.type_aliases import Array
-from zoo.recordings.fingerprint import check_unchanged
-from zoo.recordings.in_memory import ImageList, is_path
-from zoo.recordings.recording import ImageRecording, Recording, VideoRecording, is_single_image
+from zoo.results.fingerprint import check_unchanged
 
 TracksLike = Any  # a `zoo.Tracks`, whose methods import the modules that draw it
 
@@ -42,12 +42,11 @@ def open_source(tracks: TracksLike, source: Any = None) -> Recording:
         advice = "If it still shows the same frames, give it as the argument `source`."
         check_unchanged(source, tracks.source_digest, advice)
     if not is_path(source):
-        return ImageList(source)
+        return Recording.of_images(source)
     path = Path(source)
-    if not (path.is_dir() or is_single_image(path)):
-        return VideoRecording(path)
-    named = [path / Path(name).name for name in tracks.frames]  # without the unreadable images
-    return ImageList(named) if all(map(Path.is_file, named)) else ImageRecording(path)
+    named = [path / Path(name).name for name in tracks.frames] if path.is_dir() else []
+    # without the unreadable images
+    return Recording(path, named if named and all(map(Path.is_file, named)) else None)
 
 
 def list_predicted(tracks: TracksLike) -> Sequence[int]:
@@ -65,7 +64,7 @@ def iter_images(
         ValueError: with ``strict``, the recording is shorter than the tracks, or has another size.
     """
     if recording.reader is None:
-        images: Iterator[Array] = map(recording.read_image, frames)
+        images: Iterator[Array] = map(recording.read, frames)
     else:
         part = range(frames[0], frames[-1] + 1, _get_step(frames))
         images = map(expand_gray, recording.reader.iter_part(part))

@@ -90,8 +90,8 @@ class PreparedSet:
         Raises:
             ValueError: the set does not hold this one recording, or has no masks of it.
         """
+        from zoo.inference.crops.prepared import list_recordings
         from zoo.inference.masks import read_stored_masks  # these import torch
-        from zoo.recordings.prepared import list_recordings
 
         stored = list_recordings(FrameStore(self.folder, cache=False))
         chosen = stored

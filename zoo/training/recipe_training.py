@@ -13,6 +13,7 @@ import torch
 from mmengine.dist import get_rank
 
 from components.data.formats.coco import read_coco
+from components.data.media.frame import Frame
 from components.data.media.images import read_image
 from components.ops.stats.calibration import TOLERANCE, UNCALIBRATED, fit_calibration
 from components.pipelines.ensemble import Ensemble
@@ -35,11 +36,10 @@ from registry.training.runner import train_init_stages, training_context
 from registry.training.stages import Stage, find_init_dirs, list_stages
 from registry.training.trial.preflight import try_stages
 from registry.training.work_dir import find_resume_checkpoint, load_pipeline
-from zoo.inference.chain.detection import TopDown
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.models.load import load
-from zoo.recordings.frame import Frame
 from zoo.training.assembly import assemble_run, write_run
 from zoo.training.initial_weights import initial_weights
 from zoo.training.presence import calibrate_presence

@@ -23,7 +23,7 @@ from numpy.typing import NDArray
 from components.data.media import gif
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.display_matrix import Orientation
-from components.data.media.images import Frame
+from components.data.media.images import Pixels
 from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
 from components.data.media.resize import fit_image
 from components.data.media.timestamps import index_to_ms
@@ -190,7 +190,7 @@ class VideoDecoder:
         """Return how the first frame is turned and mirrored."""
         return next((self._orient(frame) for _, frame in self.decode()), Orientation())
 
-    def to_rgb(self, frame: av.VideoFrame, side: int | None = None) -> Frame:
+    def to_rgb(self, frame: av.VideoFrame, side: int | None = None) -> Pixels:
         """Return a frame upright as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
         orientation = self._orient(frame)
         if side is not None and orientation.is_oblique:  # stretching would change the angle
@@ -198,19 +198,19 @@ class VideoDecoder:
         if self._white_level < 2**16:
             image = to_uint8(self._to_uint16(frame), self._white_level)
             if side is not None:
-                image = cast(Frame, cv2.resize(image, (side, side), interpolation=cv2.INTER_AREA))
+                image = cast(Pixels, cv2.resize(image, (side, side), interpolation=cv2.INTER_AREA))
             if image.ndim == 2:
-                image = cast(Frame, cv2.cvtColor(image, cv2.COLOR_GRAY2RGB))
+                image = cast(Pixels, cv2.cvtColor(image, cv2.COLOR_GRAY2RGB))
         elif side is not None:
             image = self._convert(frame, "rgb24", (side, side), _AREA_WITH_FULL_CHROMA).copy()
         elif frame.format.name in _COMMON_FORMATS:
             image = np.ascontiguousarray(self._convert(frame, "rgb24", self._size))
         else:  # FFmpeg rounds these differently to RGB and to BGR, which stored models have seen
             bgr = self._convert(frame, "bgr24", self._size)
-            image = cast(Frame, cv2.cvtColor(bgr, cv2.COLOR_BGR2RGB))
+            image = cast(Pixels, cv2.cvtColor(bgr, cv2.COLOR_BGR2RGB))
         return orientation.apply(image)
 
-    def read_first_rgba(self) -> Frame | None:
+    def read_first_rgba(self) -> Pixels | None:
         """Return the first frame as (H, W, 4) uint8; None without an alpha channel, or of a GIF."""
         tags = {key.lower(): value for key, value in self._stream.metadata.items()}
         name = _ALPHA_DECODERS.get(self._stream.codec_context.name, "")
@@ -221,13 +221,13 @@ class VideoDecoder:
             with contextlib.suppress(av.FFmpegError):
                 for packet in self._demux():
                     for decoded in codec.decode(packet):
-                        return cast(Frame, decoded.to_ndarray(format="rgba"))
+                        return cast(Pixels, decoded.to_ndarray(format="rgba"))
         for _, frame in itertools.islice(self.decode(), 1):
             if not self._is_gif and any(part.is_alpha for part in frame.format.components):
-                return cast(Frame, frame.to_ndarray(format="rgba"))
+                return cast(Pixels, frame.to_ndarray(format="rgba"))
         return None
 
-    def to_gray(self, frame: av.VideoFrame) -> Frame:
+    def to_gray(self, frame: av.VideoFrame) -> Pixels:
         """Return the luma of a frame, upright as (H, W) uint8; valid where `is_gray_444` holds."""
         luma, gain = _plane(frame, 0), 255 / (_WHITE - _BLACK)
         return self._orient(frame).apply(cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain))

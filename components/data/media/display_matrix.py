@@ -14,7 +14,7 @@ import cv2
 from av.sidedata.sidedata import SideDataContainer
 from numpy.typing import NDArray
 
-from components.data.media.images import Frame
+from components.data.media.images import Pixels
 
 _QUARTER_TURNS = {
     90: cv2.ROTATE_90_CLOCKWISE,
@@ -61,7 +61,7 @@ class Orientation(NamedTuple):
         """Whether the angle is no multiple of 90 degrees; such a frame keeps its size."""
         return bool(self.degrees % 90)
 
-    def apply(self, image: NDArray[Any]) -> Frame:
+    def apply(self, image: NDArray[Any]) -> Pixels:
         """Return an image (H, W) or (H, W, 3) as it is shown; uncovered corners are black."""
         if self.is_mirrored:
             image = cv2.flip(image, 0)
@@ -71,4 +71,4 @@ class Orientation(NamedTuple):
             image = cv2.warpAffine(image, affine, (width, height))
         elif self.degrees:
             image = cv2.rotate(image, _QUARTER_TURNS[self.degrees])
-        return cast(Frame, image)
+        return cast(Pixels, image)

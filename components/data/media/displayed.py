@@ -7,24 +7,20 @@ and prepared sets were made from the stored values.
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Iterator
-from functools import lru_cache, partial
+from collections.abc import Callable
+from functools import lru_cache
 from pathlib import Path
 
 import numpy as np
 from PIL import ImageCms, ImageOps
 
-from components.data.media.files import check_readable, is_heif, is_still_image
-from components.data.media.frame_iterators import iter_readable_frames, list_images
 from components.data.media.images import (
     PILLOW_ERRORS,
-    Frame,
+    Pixels,
     open_with_pillow,
-    read_frame,
     read_image,
 )
 from components.data.media.transparency import Colour, blend, read_on
-from components.data.media.video import iter_frames
 from registry.findings import Finding, warn
 from registry.framing import WHITE
 
@@ -39,8 +35,8 @@ PROFILE_WARNING = (
 
 
 def read_displayed(
-    path: str | Path, read: Callable[[Path], Frame] = read_image, background: Colour | None = WHITE
-) -> Frame:
+    path: str | Path, read: Callable[[Path], Pixels] = read_image, background: Colour | None = WHITE
+) -> Pixels:
     """Return an image (H, W, 3) uint8 in sRGB; an unusable colour profile gives a warning.
 
     Args:
@@ -76,23 +72,6 @@ def read_displayed(
         return np.array(colours)
     colours.putalpha(rgba.getchannel("A"))
     return blend(np.asarray(colours), background)
-
-
-def iter_displayed(
-    path: str | Path, errors: set[str] | None = None, background: Colour | None = WHITE
-) -> Iterator[Frame]:
-    """Like ``iter_frames``, with images as they are displayed.
-
-    With ``errors``, a folder's unreadable images are skipped, and the reasons added to that set.
-    """
-    path = Path(path)
-    read = partial(read_displayed, read=read_frame, background=background)
-    if files := list_images(path):
-        yield from map(read, files) if errors is None else iter_readable_frames(path, errors, read)
-    elif not path.is_dir() and (is_still_image(check_readable(path)) or is_heif(path)):
-        yield read_displayed(path, background=background)
-    else:
-        yield from iter_frames(path)
 
 
 @lru_cache(maxsize=4)  # the images of a folder share their profile

@@ -16,7 +16,7 @@ import cv2
 from av.container import OutputContainer
 
 from components.data.media.decoder import VideoDecoder
-from components.data.media.images import Frame
+from components.data.media.images import Pixels
 from components.data.media.video_container import DEMUX_ERRORS, open_container
 
 _BT709, _BT601 = 1, 6  # Source: ITU-T H.273
@@ -36,7 +36,7 @@ _RGBA_CODECS = {
 
 def encode_h264(
     path: Path,
-    frames: Iterable[Frame],
+    frames: Iterable[Pixels],
     fps: float,
     sound: str | os.PathLike[str] | None,
     pixel_aspect_ratio: float,
@@ -76,7 +76,7 @@ def encode_h264(
 
 def encode_rgba(
     path: Path,
-    frames: Iterable[Frame],
+    frames: Iterable[Pixels],
     fps: float,
     pixel_aspect_ratio: float,
     times: Iterable[float] | None,
@@ -129,7 +129,7 @@ def _start_clock(stream: Any, times: Iterable[float] | None) -> Iterator[int]:
 
 
 def _encode_video(
-    stream: Any, frames: Iterable[Frame], times: Iterable[float] | None
+    stream: Any, frames: Iterable[Pixels], times: Iterable[float] | None
 ) -> Iterator[Any]:
     ticks = _start_clock(stream, times)
     for index, image in enumerate(frames):
@@ -142,7 +142,7 @@ def _encode_video(
     yield from stream.encode(None)
 
 
-def _to_yuv420(image: Frame) -> Any:
+def _to_yuv420(image: Pixels) -> Any:
     """Return the planes (3 H / 2, W) in BT.601's limited range; FFmpeg's scaler is slower."""
     height, width = image.shape[:2]
     planes = cv2.cvtColor(image, cv2.COLOR_RGB2YUV_I420)

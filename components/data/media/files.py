@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import glob
 import os
 import re
 import tempfile
@@ -127,3 +128,29 @@ def openable_path(path: str | os.PathLike[str]) -> Iterator[str]:
             yield str(link)
     else:
         yield name
+
+
+def is_single_image(path: Path) -> bool:
+    """Return whether a path is one image, unlike a folder, a video or a multi-page TIFF."""
+    if not path.is_file() or is_video(path):
+        return not path.is_dir() and is_image(path)
+    return is_image(path) or is_heif(path) or is_still_image(path)
+
+
+def check_exists(path: Path) -> None:
+    """Raise FileNotFoundError if there is no such input, before a model is loaded for it."""
+    if not path.exists():
+        is_cut = path.name and any(path.parent.glob(f"{glob.escape(path.name)} *"))
+        hint = " Put a name that has spaces in quotes." if is_cut else ""
+        raise FileNotFoundError(
+            f"there is no input '{path}'. Give an image, a folder of images, or a video.{hint}"
+        )
+
+
+def recording_name(path: Path) -> str:
+    """Return a file's name without its suffix, or the whole name of a folder, which may be gone."""
+    return (
+        path.stem
+        if path.is_file() or (path.suffix.lower() in VIDEO_SUFFIXES and not path.is_dir())
+        else path.name
+    )

@@ -9,7 +9,7 @@ from typing import Any
 from components.data.media.files import is_image, natural_sort_key
 from components.data.media.images import read_frame
 from components.data.media.own_results import without_own_results
-from components.data.media.video import VideoReader, iter_frames
+from components.data.media.video import VideoReader
 
 
 def list_images(path: Path) -> list[Path]:
@@ -18,30 +18,13 @@ def list_images(path: Path) -> list[Path]:
     return without_own_results(sorted(images, key=natural_sort_key))
 
 
-def iter_images(
-    paths: Sequence[str | Path], read: Callable[[Any], Any] | None = None
-) -> Iterator[Any]:
-    """Yield the image of each path, or the error that occurred."""
+def iter_images(paths: Sequence[Any], read: Callable[[Any], Any] | None = None) -> Iterator[Any]:
+    """Yield the image of each path, or of whatever else ``read`` takes, or the error."""
     for path in paths:
         try:
             yield (read or read_frame)(path)
         except (OSError, ValueError) as error:
             yield error
-
-
-def iter_readable_frames(
-    path: Path, errors: set[str] | None = None, read: Callable[[Any], Any] | None = None
-) -> Iterator[Any]:
-    """Like `iter_frames`, but skip a folder's unreadable images, and add the reasons to a set."""
-    has_frame = False
-    for image in iter_images(list_images(path), read):
-        if not isinstance(image, Exception):
-            has_frame = True
-            yield image
-        elif errors is not None:
-            errors.add(str(image))
-    if not has_frame:  # it is no folder, or this raises the reason
-        yield from iter_frames(path)
 
 
 def iter_video_frames(

@@ -36,7 +36,7 @@ from components.data.media.files import (
 from components.data.media.limits import MAX_IMAGE_PIXELS, check_pixel_count
 from components.data.media.tiff import TIFF_SIGNATURES, is_tiff_stack, tiff_size
 
-Frame = NDArray[np.uint8]
+Pixels = NDArray[np.uint8]
 
 UNDECODABLE_MESSAGE = f"'{{}}' cannot be decoded as an image. {RECOPY_HINT}"
 # what Pillow raises for damaged files
@@ -56,7 +56,7 @@ _EXIF_ORIENTATION = 0x0112
 _HEIF_WHITE_LEVEL = 2**16  # the plugin scales 10 and 12 bits to 16
 
 
-def read_image(path: str | os.PathLike[str]) -> Frame:
+def read_image(path: str | os.PathLike[str]) -> Pixels:
     """Read one image as (H, W, 3) RGB; its content decides the format, not its suffix.
 
     Of an animated WebP or PNG, this is the first frame. An image of more than 8 bits is scaled by
@@ -70,7 +70,7 @@ def read_image(path: str | os.PathLike[str]) -> Frame:
     return image if image.dtype == np.uint8 else to_uint8(image, estimate_white_level([image]))
 
 
-def read_frame(path: str | os.PathLike[str]) -> Frame:
+def read_frame(path: str | os.PathLike[str]) -> Pixels:
     """Read one image of a folder of frames; shapes and errors are those of `read_image`.
 
     All images of more than 8 bits in a folder share one scale, whichever of them are read.
@@ -151,7 +151,7 @@ def _decode(path: str | os.PathLike[str]) -> NDArray[Any]:
     return cast(NDArray[Any], cv2.cvtColor(image, conversion))
 
 
-def _decode_heif(path: Path) -> Frame:
+def _decode_heif(path: Path) -> Pixels:
     parser = _import_heif_parser(path)
     try:
         with parser(path) as image:

@@ -87,3 +87,13 @@ def png_metadata(note: str = NOTE) -> PngInfo:
     if note == NOTE:
         info.add_itxt("XML:com.adobe.xmp", XMP)
     return info
+
+
+def name_of_drawn(path: Path) -> str | None:
+    """Return NAME if a path is an overlay ``NAME_landmarks``, or the masks or cut-out of NAME."""
+    if path.stem.endswith("_landmarks"):
+        return path.stem.removesuffix("_landmarks")
+    name = path.name.rpartition("_")[0]
+    is_named_so = path.name.endswith((MASKS_SUFFIX, *CUTOUT_SUFFIXES.values()))
+    # Users' own clips have such names too, but the table is written before the masks.
+    return name if is_named_so and path.with_name(name + TABLE_SUFFIX).exists() else None

@@ -8,10 +8,10 @@ from typing import Any
 
 import numpy as np
 
-from components.data.media.images import Frame
+from components.data.media.images import Pixels
 
 
-def checksum(frame: Frame) -> int:
+def checksum(frame: Pixels) -> int:
     """Return the CRC-32 of every eighth row, which is enough to tell frames apart."""
     return zlib.crc32(np.ascontiguousarray(frame[::8]).data)
 
@@ -30,7 +30,7 @@ class FrameCursor:
     def __init__(
         self,
         decode: Callable[[float], Iterator[tuple[float, Any]]],
-        convert: Callable[[Any], Frame],
+        convert: Callable[[Any], Pixels],
         times_ms: Sequence[float],
         checksums: Sequence[int],
         max_skip: int,
@@ -40,7 +40,7 @@ class FrameCursor:
         self.is_seekable = len(times_ms) > 0
         self._frames, self._position = decode(0), 0
 
-    def read(self, index: int) -> Frame | None:
+    def read(self, index: int) -> Pixels | None:
         """Return an image; None if the video ends before it."""
         if self.is_seekable and index >= len(self._times_ms):
             return None
@@ -66,7 +66,7 @@ class FrameCursor:
         self._frames = self._decode(float(self._times_ms[index]) if index else 0)
         self._position = index
 
-    def _is_expected(self, index: int, time_ms: float, image: Frame) -> bool:
+    def _is_expected(self, index: int, time_ms: float, image: Pixels) -> bool:
         # Times tell identical frames apart, as in a still scene or a looped clip.
         is_same = not self._checksums or checksum(image) == self._checksums[index]
         return is_same and time_ms == self._times_ms[index]

@@ -7,8 +7,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from components.data.media.files import is_image, is_video, natural_sort_key
-from components.data.media.own_results import is_own_result, without_own_results
+from components.data.media.files import is_video, natural_sort_key
+from components.data.media.own_results import is_own_result
 from registry.runtime.progress import write_line
 
 MAX_LISTED_FILES = 20  # in one note
@@ -51,12 +51,6 @@ def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) ->
     for note in notes:
         write_line(note)
     return notes
-
-
-def report_all_but_images(path: Path) -> None:
-    """Call `report_skipped` for a path that, if it is a folder, stands for the images in it."""
-    if path.is_dir():
-        report_skipped(path, without_own_results(list(filter(is_image, path.iterdir()))))
 
 
 def describe_skipped(paths: Sequence[Path], expected: str = MEDIA) -> list[str]:

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.grayscale import expand_gray
-from components.data.media.images import Frame
+from components.data.media.images import Pixels
 from components.data.media.resize import fit_image
 from components.data.media.tiff import DamagedTiffError, TiffStack
 
@@ -58,7 +58,7 @@ class TiffDecoder:
         """Return `fps`."""
         return self.fps
 
-    def to_rgb(self, page: NDArray[Any], side: int | None = None) -> Frame:
+    def to_rgb(self, page: NDArray[Any], side: int | None = None) -> Pixels:
         """Return a page as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
         image = expand_gray(page if page.dtype == "uint8" else to_uint8(page, self._white_level))
         return image if side is None else fit_image(image, side)[0]

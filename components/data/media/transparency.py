@@ -12,7 +12,7 @@ from PIL import Image, ImageOps
 from components.data.media.files import is_video
 from components.data.media.images import (
     PILLOW_ERRORS,
-    Frame,
+    Pixels,
     open_with_pillow,
     read_frame,
     read_image,
@@ -28,7 +28,7 @@ OPAQUE = 255
 MAX_MEAN_DIFFERENCE = 0.5  # grey levels; blending changes the soft edges of a cut-out this little
 
 
-def to_rgba(image: Image.Image) -> Frame | None:
+def to_rgba(image: Image.Image) -> Pixels | None:
     """Return an image upright as (H, W, 4) uint8; None if none of its pixels is transparent."""
     is_deep = image.mode.startswith(("I", "F"))  # Pillow would clip these to 8 bits
     lacks_palette = image.mode == "P" and image.palette is None  # damaged; Pillow would assert
@@ -38,14 +38,14 @@ def to_rgba(image: Image.Image) -> Frame | None:
     return rgba if rgba[..., 3].min() < OPAQUE else None
 
 
-def read_rgba(path: str | Path) -> Frame | None:
+def read_rgba(path: str | Path) -> Pixels | None:
     """Return `to_rgba` of a file; None also if only OpenCV reads its format."""
     with suppress(*PILLOW_ERRORS), open_with_pillow(Path(path)) as image:
         return to_rgba(image)
     return None
 
 
-def blend(rgba: Frame, background: Colour) -> Frame:
+def blend(rgba: Pixels, background: Colour) -> Pixels:
     """Return an image (H, W, 4) uint8 on a colour, as (H, W, 3)."""
     image = Image.fromarray(rgba)
     backdrop = Image.new("RGB", image.size, background)
@@ -53,8 +53,8 @@ def blend(rgba: Frame, background: Colour) -> Frame:
 
 
 def read_on(
-    path: str | Path, background: Colour | None, read: Callable[[Path], Frame] = read_image
-) -> Frame:
+    path: str | Path, background: Colour | None, read: Callable[[Path], Pixels] = read_image
+) -> Pixels:
     """Return an image (H, W, 3) uint8 RGB with a colour behind its transparent pixels.
 
     Args:
@@ -108,7 +108,7 @@ def warn_of_video_alpha(path: Path, background: Colour | None) -> None:
         write_line(Finding("transparent_video", message, path=path, background=background))
 
 
-def _read_video_rgba(path: Path) -> Frame | None:
+def _read_video_rgba(path: Path) -> Pixels | None:
     """Return a video's first frame as `read_rgba` returns an image."""
     with suppress(OSError):  # a prepared set does not need its recording to be readable
         rgba = VideoReader(path).read_first_rgba()

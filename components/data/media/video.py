@@ -8,7 +8,6 @@ from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain, islice, pairwise
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -17,14 +16,10 @@ from numpy.typing import NDArray
 from components.data.media.files import (
     RECOPY_HINT,
     check_readable,
-    is_image,
-    is_still_image,
-    natural_sort_key,
     read_signature,
 )
 from components.data.media.grayscale import expand_gray
-from components.data.media.images import Frame, read_frame, read_image
-from components.data.media.own_results import without_own_results
+from components.data.media.images import Pixels
 from components.data.media.seeking import FrameCursor, checksum
 from components.data.media.tiff import TIFF_SIGNATURES
 from components.data.media.tiff_decoder import TiffDecoder
@@ -91,10 +86,10 @@ class VideoReader:
     def __bool__(self) -> bool:
         return True  # without counting the frames
 
-    def __iter__(self) -> Iterator[Frame]:
+    def __iter__(self) -> Iterator[Pixels]:
         yield from map(expand_gray, self.iter_gray_or_rgb())
 
-    def iter_gray_or_rgb(self) -> Iterator[Frame]:
+    def iter_gray_or_rgb(self) -> Iterator[Pixels]:
         """Yield all frames, as (H, W) where `skip_color_if_gray` applies and else as (H, W, 3)."""
         decoder, checksums = self._open(), array("I")
         for image in map(self._converter(decoder), self._iter_pass(decoder)):
@@ -102,15 +97,9 @@ class VideoReader:
             yield image
         self._checksums = checksums
 
-    def iter_stretched(self, side: int) -> Iterator[Frame]:
-        """Yield all frames as (side, side, 3); a video is resized before its colour conversion."""
-        decoder = self._open()
-        for frame in self._iter_pass(decoder):
-            yield decoder.to_rgb(frame, side)
-
     def iter_part(
         self, part: range, times_ms: array[float] | None = None, side: int | None = None
-    ) -> Iterator[Frame]:
+    ) -> Iterator[Pixels]:
         """Yield the frames with these numbers, as far as the video has them; no other is converted.
 
         The first is reached by a seek where that is exact, and nothing after the last is decoded.
@@ -118,7 +107,8 @@ class VideoReader:
         Args:
             part: ascending numbers, at least one.
             times_ms: an empty array, which gets the time of every frame so far, for `timestamps`.
-            side: as for `iter_stretched`; without it, frames are those of `iter_gray_or_rgb`.
+            side: of the square to which the decoder stretches each frame, in RGB. Without it,
+                frames are those of `iter_gray_or_rgb`.
         """
         decoder, times_ms = self._open(), array("d") if times_ms is None else times_ms
         convert = self._converter(decoder) if side is None else partial(decoder.to_rgb, side=side)
@@ -137,7 +127,7 @@ class VideoReader:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
         self.finish_pass(times_ms, has_failed=decoder.has_failed)
 
-    def read_first_rgba(self) -> Frame | None:
+    def read_first_rgba(self) -> Pixels | None:
         """Return the first frame as (H, W, 4) uint8 if reading drops its alpha channel."""
         decoder = self._open()
         return None if isinstance(decoder, TiffDecoder) else decoder.read_first_rgba()
@@ -226,7 +216,7 @@ class VideoReader:
         orientation = decoder.orientation()
         return orientation.is_mirrored or orientation.is_oblique
 
-    def read(self, index: int) -> Frame:
+    def read(self, index: int) -> Pixels:
         """Return frame `index`, counted from 0.
 
         Raises:
@@ -243,7 +233,7 @@ class VideoReader:
             raise OSError(f"frame {index} of '{self.path}' changed since the file was first read.")
         return expand_gray(image)
 
-    def pick(self, numbers: Iterable[int]) -> Iterator[Frame]:
+    def pick(self, numbers: Iterable[int]) -> Iterator[Pixels]:
         """Yield the frames with these ascending numbers, in one pass.
 
         Long gaps are sought over where that is exact, as in `iter_part`, or after a full pass.
@@ -259,7 +249,7 @@ class VideoReader:
                 raise OSError(f"'{self.path}' ends before frame {number}.")
             yield expand_gray(image)
 
-    def sample(self, count: int, part: range | None = None) -> list[Frame]:
+    def sample(self, count: int, part: range | None = None) -> list[Pixels]:
         """Return up to `count` frames (H, W, 3) from all over the video, without a full pass.
 
         They are evenly spaced, over `part` if that is given, as far as seeking is exact. Damage
@@ -277,7 +267,7 @@ class VideoReader:
         decoder = self._open()
         return [expand_gray(self._converter(decoder)(frame)) for frame in decoder.sample(choose)]
 
-    def iter_candidates(self, index: int) -> Iterator[Frame]:
+    def iter_candidates(self, index: int) -> Iterator[Pixels]:
         """Yield frames of which one is probably frame `index`, cheapest first, without a full pass.
 
         A seek finds it in most videos, but lands elsewhere if the frame rate varies or is stated
@@ -327,7 +317,7 @@ class VideoReader:
 
         return VideoDecoder(self.path, quarter_turns_only=self._quarter_turns_only)
 
-    def _converter(self, decoder: Any) -> Callable[[Any], Frame]:
+    def _converter(self, decoder: Any) -> Callable[[Any], Pixels]:
         return decoder.to_gray if self._luma_only else decoder.to_rgb
 
     def _make_cursor(self, max_skip: int, count: int = 0) -> FrameCursor:
@@ -337,22 +327,3 @@ class VideoReader:
         if count and not checksums:
             times_ms = decoder.list_times(count)
         return FrameCursor(decoder.decode, self._converter(decoder), times_ms, checksums, max_skip)
-
-
-def iter_frames(path: str | os.PathLike[str]) -> Iterator[Frame]:
-    """Yield the frames of an image, of a folder of images (in natural order) or of a video.
-
-    Raises:
-        FileNotFoundError: the path does not exist, or the folder contains no images.
-        OSError: a file is empty or cannot be decoded.
-    """
-    path = Path(path)
-    if path.is_dir():
-        files = without_own_results(sorted(filter(is_image, path.iterdir()), key=natural_sort_key))
-        if not files:
-            raise FileNotFoundError(f"no image in folder '{path}'. Pass images or a video.")
-        yield from map(read_frame, files)
-    elif is_still_image(check_readable(path)):
-        yield read_image(path)
-    else:
-        yield from VideoReader(path)

@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import GifImagePlugin, Image
 
-from components.data.media.images import Frame
+from components.data.media.images import Pixels
 from components.data.media.own_results import NOTE
 from registry.findings import Finding
 from registry.io.atomic import atomic_write
@@ -28,7 +28,7 @@ TRANSPARENT_SUFFIXES = (".webm", ".mov")
 
 def write_video(
     path: str | os.PathLike[str],
-    frames: Iterable[Frame],
+    frames: Iterable[Pixels],
     fps: float,
     sound: str | os.PathLike[str] | None = None,
     *,
@@ -76,7 +76,7 @@ def write_video(
 
 def write_transparent_video(
     path: str | os.PathLike[str],
-    frames: Iterable[Frame],
+    frames: Iterable[Pixels],
     fps: float,
     *,
     pixel_aspect_ratio: float = 1.0,
@@ -101,7 +101,7 @@ def write_transparent_video(
 
 def write_gif(
     path: str | os.PathLike[str],
-    frames: Iterable[Frame],
+    frames: Iterable[Pixels],
     fps: float,
     *,
     times: Times | None = None,
@@ -129,7 +129,7 @@ def write_gif(
 
 
 def _iter_gif_frames(
-    path: str | os.PathLike[str], frames: Iterator[Frame], fps: float, times: Times | None
+    path: str | os.PathLike[str], frames: Iterator[Pixels], fps: float, times: Times | None
 ) -> Iterator[tuple[Image.Image, int]]:
     """Yield the frames that a GIF has time to show, each with its delay in 1/100 s."""
     shown, start = _quantize(next(frames)), _centiseconds(0, fps, times)
@@ -153,7 +153,7 @@ def _iter_gif_frames(
         )
 
 
-def _quantize(frame: Frame) -> Image.Image:
+def _quantize(frame: Pixels) -> Image.Image:
     """Return a frame as an image with a palette of 256 colours."""
     # a subsample of the pixels suffices to choose the palette
     step = 1 + math.isqrt(frame.shape[0] * frame.shape[1] // PALETTE_PIXELS)
@@ -178,14 +178,14 @@ def _centiseconds(index: int, fps: float, times: Times | None) -> float:
     return float(100 * times[known] + 100 * (index - known) / fps)
 
 
-def _check_frames(path: str | os.PathLike[str], frames: Iterable[Frame]) -> Iterator[Frame]:
+def _check_frames(path: str | os.PathLike[str], frames: Iterable[Pixels]) -> Iterator[Pixels]:
     """Check that there is a frame, and return an iterator over all that checks their shapes."""
     frames = iter(frames)
     first = next(frames, None)
     if first is None:
         raise ValueError(f"no frames to write to '{path}'.")
 
-    def iter_checked() -> Iterator[Frame]:
+    def iter_checked() -> Iterator[Pixels]:
         for frame in itertools.chain([first], frames):
             if frame.shape != first.shape:
                 raise ValueError(

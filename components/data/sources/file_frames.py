@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, from_dense, keypoint_indices, to_dense
 from components.data.media.bit_depth import sample_indices
 from components.data.media.damaged_images import check_images, describe_damage
+from components.data.media.recording import Recording
 from components.data.media.resize import (
     Crop,
     check_crop,
@@ -26,7 +26,12 @@ from components.data.media.skipped_files import MAX_LISTED_FILES, report_skipped
 from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
 from components.data.sources.clip_patterns import warn_of_unmatched
-from components.data.sources.find_clips import Clip, clips_from_table, find_clips
+from components.data.sources.find_clips import (
+    clips_from_table,
+    describe_frames,
+    find_clips,
+    frame_path,
+)
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
 from registry.findings import Finding, warn, with_origin
@@ -83,7 +88,7 @@ class FileFrames:
         )
         if not (annotations and clip_columns):  # or the table has chosen the files
             tables = [Path(annotations), root / Path(annotations).name] if annotations else []
-            files = [path for clip in clips for path in clip.paths]
+            files = [path for clip in clips for path in clip.files]
             self.skipped_notes = report_skipped(
                 root, [*tables, *files, *map(Path, left_out.errors)]
             )
@@ -102,17 +107,17 @@ class FileFrames:
             include, exclude, lambda text: any(fnmatchcase(n, text) for n in names), root, names
         )
         frame_bytes = 3 * math.prod(as_pair(image_size))
-        check_images([p for clip in selected if not clip.one_file for p in clip.paths], left_out)
+        check_images([image for clip in selected for image in clip.images], left_out)
         found = self._index_clips(selected, shortest, cache_mb * 2**20 // frame_bytes, left_out)
         if not self._clips:
             left_out.raise_first()
             raise ValueError(
-                f"datasets/frames: '{selected[0].paths[0]}' has 1 frame; a pair needs "
+                f"datasets/frames: '{selected[0].files[0]}' has 1 frame; a pair needs "
                 "two. Use pair='same', videos, or folders of frames."
             )
         self._report_damage(left_out)
         if crop is not None:
-            check_crop(crop, self._clips[0].size(0), "datasets/frames: crop")
+            check_crop(crop, self._clips[0].size_of(0), "datasets/frames: crop")
         self.keypoint_names: tuple[str, ...] = ()
         self.edges: tuple[tuple[int, ...], ...] = ()
         self._rows: dict[int, int] = {}  # row of the annotations, by frame
@@ -134,11 +139,13 @@ class FileFrames:
         for clip in self._clips:
             if clip.reader is not None and clip.reader.missing:  # the reader has warned
                 message = "left out: at least {count} frames of '{path}', which is damaged"
-                values = {"count": clip.reader.missing, "path": clip.paths[0]}
+                values = {"count": clip.reader.missing, "path": clip.path}
                 findings.append(Finding("damaged_video", message, "warning", **values))
         self.damage = findings
 
-    def _read_labels(self, file: str, root: Path, is_filtered: bool, found: list[Clip]) -> None:
+    def _read_labels(
+        self, file: str, root: Path, is_filtered: bool, found: list[Recording]
+    ) -> None:
         """Read the labels, and find the one row of each labelled frame.
 
         They are matched with the clips as ``found``, since a frame's number counts damaged images.
@@ -146,37 +153,38 @@ class FileFrames:
         labels, sizes = read_labels(file).without_boxes(), self.lengths.tolist()
         for note in labels.notes:
             warn(with_origin(note, "datasets/frames", "label_note"), stacklevel=4)
-        recordings = [clip.describe([root], length) for clip, length in zip(found, sizes)]
+        recordings = [describe_frames(clip, [root], length) for clip, length in zip(found, sizes)]
         labels = match_frames(labels, file, recordings, "datasets/frames", is_partial=is_filtered)
         self._labels = _concatenate_individuals(labels)
-        positions = [{path: t for t, path in enumerate(clip.paths)} for clip in self._clips]
+        positions = [{path: t for t, path in enumerate(clip.files)} for clip in self._clips]
         for (clip, number), rows in self._labels.rows_by_place().items():
             is_whole = found[clip] is self._clips[clip]
-            t = number if is_whole else positions[clip].get(found[clip].paths[number])
+            t = number if is_whole else positions[clip].get(found[clip].images[number])
             if t is None:
                 continue
             if len(rows) > 1:
                 raise ValueError(
                     f"datasets/frames: '{file}' has {len(rows)} individuals in "
-                    f"'{self._clips[clip].path(t)}', and a sample has one. Crop each animal with "
-                    "`keypoint-zoo prepare video VIDEO --set "
+                    f"'{frame_path(self._clips[clip], t)}', and a sample has one. Crop each "
+                    "animal with `keypoint-zoo prepare video VIDEO --set "
                     f"{format_option('annotations', file)}`."
                 )
             self._rows[int(self._starts[clip]) + t] = rows[0]
 
     def _index_clips(
-        self, clips: list[Clip], shortest: int, limit: int, left_out: LeftOut
-    ) -> list[Clip]:
+        self, clips: list[Recording], shortest: int, limit: int, left_out: LeftOut
+    ) -> list[Recording]:
         """Count the readable frames, and return the clips that are used, as they were given."""
-        self._clips: list[Clip] = []
+        self._clips: list[Recording] = []
         self.skipped_clips: list[str] = []
         self._cache: list[Array | None] | None = []  # one entry per frame; None: too many frames
         lengths, used = [], []
         for found in clips:
-            paths = [path for path in found.paths if str(path) not in left_out.errors]
+            paths = [path for path in found.files if str(path) not in left_out.errors]
             if not paths:
                 continue
-            clip = found if len(paths) == len(found.paths) else replace(found, paths=paths)
+            is_whole = len(paths) == len(found.files)
+            clip = found if is_whole else Recording(found.path, paths, name=found.name)
             with left_out.trying(paths[0], announce=False):
                 length, resized = self._count_frames(clip, limit)
                 if length < shortest:
@@ -191,14 +199,13 @@ class FileFrames:
         self._starts = np.cumsum(self.lengths) - self.lengths
         return used
 
-    def _count_frames(self, clip: Clip, limit: int) -> tuple[int, list[Array | None]]:
+    def _count_frames(self, clip: Recording, limit: int) -> tuple[int, list[Array | None]]:
         """Return a clip's length, and the frames decoded on the way if all fit into the cache."""
         length = 0
         resized: list[Array | None] = []
-        frames: Iterable[Array | None] = [None] * len(clip.paths)
-        if clip.one_file:
-            expected = None if clip.reader is None else clip.reader.expected_length
-            frames = track_progress(clip.frames(), expected, f"reading {clip.paths[0].name}")
+        frames: Iterable[Array | None] = [None] * len(clip.images)
+        if not clip.images:
+            frames = track_progress(clip, clip.expected_length or None, f"reading {clip.path.name}")
         for frame in frames:
             length += 1
             if self._cache is None or len(self._cache) + length > limit:
@@ -217,7 +224,7 @@ class FileFrames:
 
     def frame_name(self, clip: int, t: int) -> str:
         """Return the name of a frame within its clip."""
-        return strip_suffixes(self._clips[clip].path(t).name)
+        return strip_suffixes(frame_path(self._clips[clip], t).name)
 
     def _resize(self, image: Array) -> Array:
         check_crop(self._crop, (image.shape[1], image.shape[0]), "datasets/frames: crop")
@@ -225,7 +232,7 @@ class FileFrames:
 
     def list_files(self) -> list[Path]:
         """Return the video, the strip or the images of each clip."""
-        return [file for clip in self._clips for file in clip.paths[: 1 if clip.one_file else None]]
+        return [file for clip in self._clips for file in clip.files]
 
     def describe_framing(self) -> Framing:
         """Return how its frames are made; see :mod:`registry.framing`."""
@@ -236,7 +243,7 @@ class FileFrames:
             size, *other_sizes = {self.original_size(clip, 0) for clip in clips}
             if not other_sizes:
                 record["frame_size"] = [int(side) for side in size]
-        files = [file for clip in self._clips for file in clip.paths]
+        files = self.list_files()
         sample = [files[index] for index in sample_indices(len(files))] if files else []
         if background := find_background(sample):
             record["background"] = background
@@ -259,7 +266,7 @@ class FileFrames:
     def original_size(self, clip: int, t: int) -> tuple[int, int]:
         """Return (width, height) of a frame in its file."""
         if (clip, t) not in self._sizes:
-            self._sizes[clip, t] = self._clips[clip].size(t)
+            self._sizes[clip, t] = self._clips[clip].size_of(t)
         return self._sizes[clip, t]
 
     def size(self, clip: int, t: int) -> Array:

@@ -1,4 +1,4 @@
-"""Find clips on disk in any supported layout, and read their frames one by one."""
+"""Find clips on disk in any supported layout."""
 
 from __future__ import annotations
 
@@ -9,23 +9,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import ClassVar
 
 import numpy as np
 
 from components.data.formats.csv_tables import read_rows
 from components.data.formats.text import native_name
 from components.data.media.files import (
-    check_readable,
     has_video_signature,
     is_image,
-    is_still_image,
+    is_single_image,
     is_video,
     natural_sort_key,
 )
-from components.data.media.frame_iterators import iter_images
-from components.data.media.images import image_size, read_frame, read_image
+from components.data.media.images import read_image
 from components.data.media.own_results import is_own_result, may_be_own_file
+from components.data.media.recording import Recording
 from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import VideoReader
 from components.data.sources.label_matching import RecordingFrames
@@ -41,99 +39,53 @@ NOT_RECORDING_SUFFIXES = (
 )
 
 
-@dataclass(eq=False)
-class Clip:
-    """Where the frames of one clip are: image files, one strip, or one video.
+class FilmStrip(Recording):
+    """One image that holds all frames side by side, each square, as those of the MGif dataset."""
 
-    Args:
-        name: path of the clip below the root, without suffix.
-        paths: one image per frame, or the one file.
-        strip: the file is one image that holds all frames side by side, each square.
-        force_video: the file is a video, whatever its suffix.
-    """
-
-    name: str
-    paths: list[Path]
-    strip: bool = False
-    force_video: bool = False
-    is_on_disk: ClassVar[bool] = True  # if not, its paths only name the frames
-
-    def __post_init__(self) -> None:
+    def __init__(self, path: Path, name: str | None = None) -> None:
+        super().__init__(path, [], name=name)
         self.reader = None
-        if self.force_video or (not self.strip and is_video(self.paths[0])):
-            self.reader = VideoReader(self.paths[0])
-        self._size: tuple[int, int] | None = None
 
-    @property
-    def one_file(self) -> bool:
-        """Whether the number of frames is known only after reading the file."""
-        return self.strip or self.reader is not None
-
-    @property
-    def source(self) -> Path:
-        """The one file, or the folder of the images."""
-        return self.paths[0] if self.one_file else self.paths[0].parent
-
-    def iter_images(self, frames: Sequence[int]) -> Iterator[Array | Exception]:
-        """Yield these frames of a folder, (H, W, 3) uint8 RGB, or the error of each."""
-        return iter_images([self.paths[t] for t in frames])
-
-    def frames(self) -> Iterator[Array]:
-        """Yield all frames in order, (H, W, 3) uint8 RGB.
-
-        Raises:
-            OSError: a file is empty or cannot be decoded.
-            ValueError: a strip is not a row of square frames.
-        """
-        if self.reader is not None:
-            yield from self.reader
-        elif self.strip:
-            image = read_image(self.paths[0])
-            height, width = image.shape[:2]
-            if width % height:
-                raise ValueError(
-                    f"'{self.paths[0]}' ({width} x {height} pixels) is not a row of "
-                    "square frames. Use strip=False for ordinary images."
-                )
-            yield from np.split(image, width // height, axis=1)
-        else:
-            yield from map(read_frame, self.paths)
+    def __iter__(self) -> Iterator[Array]:
+        image = read_image(self.path)
+        height, width = image.shape[:2]
+        if width % height:
+            raise ValueError(
+                f"'{self.path}' ({width} x {height} pixels) is not a row of "
+                "square frames. Use strip=False for ordinary images."
+            )
+        yield from np.split(image, width // height, axis=1)
 
     def read(self, t: int) -> Array:
         """Return frame `t`, (H, W, 3) uint8 RGB."""
-        if self.reader is not None:
-            return self.reader.read(t)
-        if self.strip:
-            image = read_image(self.paths[0])
-            return image[:, t * len(image) : (t + 1) * len(image)]
-        return read_frame(self.paths[t])
+        image = read_image(self.path)
+        return image[:, t * len(image) : (t + 1) * len(image)]
 
-    def size(self, t: int) -> tuple[int, int]:
-        """Return (width, height) of frame `t`, decoding at most one frame per clip."""
-        if not self.one_file:
-            return image_size(self.paths[t])
-        if self._size is None:
-            height, width = next(self.frames()).shape[:2]
-            self._size = width, height
-        return self._size
 
-    def describe(self, roots: Sequence[Path], length: int | None = None) -> RecordingFrames:
-        """Return what `match_frames` needs, given where clips were looked for and its length."""
-        path = self.path(0).parent
-        folders = (root if root.is_dir() else root.parent for root in roots)
-        root = next((folder for folder in folders if path.is_relative_to(folder)), path)
-        name = "/".join(path.relative_to(root).parts)
-        if not self.one_file:
-            return RecordingFrames(path, name, [file.name for file in self.paths])
-        frames = None if length is None else [f"{t:06d}" for t in range(length)]
-        file = self.paths[0]
-        return RecordingFrames(
-            file if is_video(file) else path, name, frames, None if self.strip else file
-        )
+def frame_path(recording: Recording, t: int) -> Path:
+    """Return a path that identifies frame `t`: its image file, or `file/000012` in one file."""
+    return recording.images[t] if recording.images else recording.path.with_suffix("") / f"{t:06d}"
 
-    def path(self, t: int) -> Path:
-        """Return a path that identifies frame `t`: its image file, or `file/000012` in one file."""
-        return self.paths[0].with_suffix("") / f"{t:06d}" if self.one_file else self.paths[t]
+
+def name_frames(recording: Recording, numbers: Sequence[int]) -> list[str]:
+    """Return what a prepared set calls some frames: the files of a folder, or else six digits."""
+    is_folder = recording.is_images and recording.is_on_disk and not recording.is_single_image
+    return [recording.images[t].name if is_folder else f"{t:06d}" for t in numbers]
+
+
+def describe_frames(
+    recording: Recording, roots: Sequence[Path], length: int | None = None
+) -> RecordingFrames:
+    """Return what `match_frames` needs, given where clips were looked for and its length."""
+    path, file = frame_path(recording, 0).parent, recording.path
+    folders = (root if root.is_dir() else root.parent for root in roots)
+    root = next((folder for folder in folders if path.is_relative_to(folder)), path)
+    name = "/".join(path.relative_to(root).parts)
+    if recording.images:
+        return RecordingFrames(path, name, [image.name for image in recording.images])
+    frames = None if length is None else [f"{t:06d}" for t in range(length)]
+    video = None if recording.reader is None else file
+    return RecordingFrames(file if is_video(file) else path, name, frames, video)
 
 
 @dataclass(frozen=True, eq=False)
@@ -152,7 +104,7 @@ def find_clips(
     strip: bool = False,
     skipped: list[Path] | None = None,
     left_out: LeftOut | None = None,
-) -> list[Clip]:
+) -> list[Recording]:
     """Return the clips at `root` in natural order.
 
     A file is one clip. Within a folder, every folder that holds images (including the root) and
@@ -170,8 +122,10 @@ def find_clips(
         FileNotFoundError: no image or video was found.
     """
     if root.is_file():
-        is_other = not strip and not is_image(root) and not is_still_image(check_readable(root))
-        return [Clip(root.stem, [root], strip, force_video=is_other)]
+        if strip:
+            return [FilmStrip(root)]
+        is_one_image = is_single_image(root)
+        return [Recording(root.parent, [root], name=root.stem) if is_one_image else Recording(root)]
     left_out = left_out or LeftOut()
     walk = partial(_walk, root, strip, skipped is not None, left_out)
     clips, others = walk(takes_results=False)
@@ -193,9 +147,10 @@ def find_clips(
 
 def _walk(
     root: Path, strip: bool, examine_content: bool, left_out: LeftOut, *, takes_results: bool
-) -> tuple[list[Clip], list[Path]]:
+) -> tuple[list[Recording], list[Path]]:
     """Return the clips in and below a folder, and the files and folders that are passed over."""
-    clips, others = [], []
+    clips: list[Recording] = []
+    others = []
     for folder, subfolders, files in os.walk(root, followlinks=True):
         results = [] if takes_results else _list_results(Path(folder), subfolders, files)
         others += [Path(folder, name) for name in results]
@@ -209,13 +164,14 @@ def _walk(
             elif is_image_file or (not strip and _is_recording(path, examine_content)):
                 name = path.relative_to(root).with_suffix("").as_posix()
                 with left_out.trying(path, announce=False):
-                    clips.append(Clip(name, [path], strip, force_video=not strip))
+                    clips.append(FilmStrip(path, name) if strip else Recording(path, [], name=name))
             else:
                 others.append(path)
         if images:
             name = Path(folder).relative_to(root).as_posix()
             images.sort(key=natural_sort_key)
-            clips.append(Clip(root.resolve().name if name == "." else name, images))
+            name = root.resolve().name if name == "." else name
+            clips.append(Recording(Path(folder), images, name=name))
     return clips, others
 
 
@@ -234,18 +190,18 @@ def _is_recording(path: Path, examine_content: bool) -> bool:
     return False
 
 
-def make_names_unique(clips: Sequence[Clip]) -> None:
+def make_names_unique(clips: Sequence[Recording]) -> None:
     """Distinguish clips of the same name by their parent folders or, within one, by their suffix.
 
     Raises:
         ConfigError: a clip is given twice.
     """
-    paths = [clip.source.absolute() for clip in clips]
+    paths = [clip.path.absolute() for clip in clips]
     stems = Counter(path.with_suffix("") if path.name else path for path in set(paths))
     all_parts = []
     for clip, path in zip(clips, paths):
         stem = path.with_suffix("") if path.name else path
-        if stems[stem] > 1 and clip.one_file:
+        if stems[stem] > 1 and not clip.images:
             clip.name += path.suffix
         all_parts.append((path if stems[stem] > 1 else stem).parts)
     depth = 1
@@ -254,11 +210,11 @@ def make_names_unique(clips: Sequence[Clip]) -> None:
         for clip, parts in zip(clips, all_parts):
             if clip.name in repeated:
                 if depth > len(parts):
-                    raise ConfigError(f"'{clip.paths[0]}' is given twice.")
+                    raise ConfigError(f"'{clip.files[0]}' is given twice.")
                 clip.name = "/".join(parts[-depth:])
 
 
-def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[Clip]:
+def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[Recording]:
     """Group the images in the column `file` of a CSV into clips named by the other `columns`.
 
     Raises:
@@ -273,5 +229,9 @@ def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[C
         groups["/".join(row[i] for i in indices)].append(
             root / native_name(row[header.index("file")])
         )
-    names = sorted(groups, key=natural_sort_key)
-    return [Clip(name, sorted(groups[name], key=natural_sort_key)) for name in names]
+    clips = []
+    for name in sorted(groups, key=natural_sort_key):
+        first, *others = sorted(groups[name], key=natural_sort_key)
+        place = (first, []) if is_video(first) else (first.parent, [first, *others])
+        clips.append(Recording(*place, name=name))
+    return clips

@@ -12,7 +12,7 @@ import numpy as np
 
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.sources.find_clips import Clip
+from components.data.sources.find_clips import FilmStrip
 from registry.raw import About, RawClip
 
 LAYOUT = (
@@ -80,7 +80,7 @@ def iter_clip_frames(path: Path) -> Iterator[np.ndarray | Exception]:
 
 def _iter_strip(path: Path) -> Iterator[np.ndarray | Exception]:
     try:
-        yield from Clip(path.stem, [path], strip=True).frames()
+        yield from FilmStrip(path)
     except (OSError, ValueError) as error:
         yield error
 

@@ -10,9 +10,9 @@ import cv2
 import numpy as np
 
 from components.data.media.frame_iterators import list_images
+from components.data.media.recording import Recording
 from components.data.media.resize import fit_image
 from components.data.motion.windows import box_centers, window_around
-from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
@@ -70,8 +70,7 @@ def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
     if "candidates" not in finding:
         return []
     path = Path(store.file(clip))
-    # a folder of frames may hold further recordings
-    recording = Clip(path.name, list_images(path)) if path.is_dir() else find_clips(path)[0]
+    recording = Recording(path, list_images(path))
     own_number = finding.get("candidate", finding.get("subject"))
     tiles = []
     for each in finding["candidates"][:NUM_COLUMNS]:

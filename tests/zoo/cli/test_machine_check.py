@@ -91,7 +91,7 @@ def test_failed_checks_do_not_stop_the_others(hub, monkeypatch, capsys):
     file = hub_file(REPO, None, FILE)
     file.resolve().chmod(0o644)
     file.write_bytes(file.read_bytes()[:-8] if not file.is_symlink() else save({"w": np.ones(1)}))
-    monkeypatch.setattr("components.data.media.video.iter_frames", lambda path: 1 / 0)
+    monkeypatch.setattr("components.data.media.video.VideoReader", lambda path: 1 / 0)
     assert main(["doctor", "--device", "cuda:99"]) == 1
     failed = re.findall(r"^failed +(\S+)", capsys.readouterr().out, re.M)
     assert failed == ["device", "video", REPO]

@@ -9,6 +9,7 @@ from PIL import Image
 
 import zoo
 from components.data.formats.detect_format import read_labels
+from components.data.media.frame import Frame
 from components.data.media.images import image_size
 from components.data.media.video import VideoReader
 from components.datasets.rodents import Rodents, write_clip
@@ -17,7 +18,6 @@ from zoo.distillation import adaptation
 from zoo.distillation.distill import distill
 from zoo.distillation.self_labels import SelfLabeller
 from zoo.fewshot.training.warm_start import match_keypoints
-from zoo.recordings.frame import Frame
 
 RODENT = "named-rodent-v2"
 BODY = slice(6)  # from the snout to the base of the tail

@@ -13,6 +13,7 @@ import torch
 from torch import nn
 
 import zoo
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from components.layers import acceleration
 from components.layers.acceleration import OnnxNetwork
@@ -22,7 +23,6 @@ from registry.build import build_model
 from tests.support.tiny.rodent_model import draw_rodent, load_without_detector
 from zoo.inference.chain.backend import accelerate
 from zoo.inference.predictor import Predictor
-from zoo.recordings.recording import VideoRecording
 
 onnxruntime = pytest.importorskip("onnxruntime")
 
@@ -170,7 +170,7 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
 ):
     def run(resume_files=None, **options):
         predictor = Predictor(model, "model", batch_size=4, **options)
-        recording = VideoRecording(clip, model.preprocess)
+        recording = Recording(clip, model.preprocess)
         with zoo.use_precision("float32"):
             tracks = predictor.run(recording, "clip", resume_files).tracks
         net = predictor.make_chain(LENGTH).pose.model.encoder.net

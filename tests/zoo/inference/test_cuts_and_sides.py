@@ -5,6 +5,8 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.media.frame import Frame
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from registry.findings import collect_findings
 from registry.instances import Identities, Instances
@@ -14,8 +16,6 @@ from zoo.inference.chain.cuts import MAX_TRACKS, split_shots, track_shots
 from zoo.inference.chain.left_right import choose_sides
 from zoo.inference.chain.temporal_decoding import fuse_points
 from zoo.inference.people import PERSON
-from zoo.recordings.frame import Frame
-from zoo.recordings.recording import VideoRecording
 
 POSE = np.array([[74, 40], [46, 40]])
 
@@ -70,7 +70,7 @@ def test_with_a_given_number_a_cut_is_a_doubtful_moment(model):
 def test_a_resumed_run_knows_the_earlier_cuts(model, tmp_path):
     write_video(clip := tmp_path / "clip.mp4", film(5, 20), 25)
     for _ in range(2):
-        result = predictor.Predictor(model).run(VideoRecording(clip), "clip", {0: tmp_path / "a"})
+        result = predictor.Predictor(model).run(Recording(clip), "clip", {0: tmp_path / "a"})
         assert np.isfinite(result.tracks.xy[:, :, 0, 0]).sum(axis=0).tolist() == [5, 20]
 
 

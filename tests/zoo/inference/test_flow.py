@@ -7,6 +7,8 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.media.frame import Frame
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from components.pipelines.ensemble import Ensemble
 from registry.thresholds import DEFAULT_THRESHOLDS
@@ -15,8 +17,6 @@ from zoo.cli.app import main
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.flow import carry_poses
 from zoo.inference.predictor import Predictor
-from zoo.recordings.frame import Frame
-from zoo.recordings.recording import VideoRecording
 
 LENGTH, SIZE = 41, (128, 96)
 
@@ -97,7 +97,7 @@ def test_resuming_gives_the_same_points_and_needs_the_same_interval(tmp_path, se
     def run(interval, batch_size=16):
         seen.clear()
         predictor = Predictor(model, batch_size=batch_size, flow_interval=interval)
-        return predictor.run(VideoRecording(clip), "clip", {0: file}).tracks.xy, sum(seen)
+        return predictor.run(Recording(clip), "clip", {0: file}).tracks.xy, sum(seen)
 
     (expected, count), stored = run(3), file.read_bytes()
     part = stored[: 32 + (len(stored) - 32) // LENGTH * 30]  # within the second chunk

@@ -7,8 +7,8 @@ import zoo
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from tests.support.tiny.colour_animals import Colours, draw, make_model
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.diagnostics import score_shown_keypoints
 from zoo.inference.people import is_upright
 

@@ -9,6 +9,7 @@ import torch
 from torch import nn
 
 import zoo
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
 from components.encoders.light_unet import LightUNet
@@ -19,7 +20,6 @@ from registry.runtime.precision import choose_precision, describe_precisions
 from tests.support.tiny.rodent_model import load_without_detector
 from zoo.cli import main
 from zoo.inference.predictor import Predictor
-from zoo.recordings.recording import VideoRecording
 
 pytestmark = [
     pytest.mark.skipif(not has_int8_kernels(), reason="this CPU has no int8 kernels"),
@@ -110,7 +110,7 @@ def test_a_prediction_ends_in_the_precision_in_which_it_began(model, clip, tmp_p
 
     def run(precision):
         with zoo.use_precision(precision):
-            recording = VideoRecording(clip, model.preprocess)
+            recording = Recording(clip, model.preprocess)
             return Predictor(model, "model", batch_size=4).run(recording, "clip", {0: file})
 
     whole = run(begun)

@@ -26,8 +26,8 @@ from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference import predict as predict_module
 from zoo.inference.chain.pose import PoseEstimator
+from zoo.inference.crops.prepared import assign_individuals
 from zoo.inference.predict import predict_to_files
-from zoo.recordings.prepared import assign_individuals
 from zoo.results.result_files import draw_tracks, marker_reference_size
 
 LENGTH, SIDE = 40, 32

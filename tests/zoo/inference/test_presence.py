@@ -6,15 +6,15 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.media.frame import Frame
 from registry.instances import Detections
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from tests.support.tiny.colour_animals import draw, make_model
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.inference.chain.presence import OnlinePresence, find_present
 from zoo.inference.chain.zoom import choose_zoom
-from zoo.recordings.frame import Frame
 from zoo.training.presence import calibrate_presence, erase_animals
 
 THRESHOLDS = replace(DEFAULT_THRESHOLDS, max_faint_frames=2)

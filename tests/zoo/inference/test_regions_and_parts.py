@@ -159,7 +159,7 @@ def test_an_interrupted_call_resumes_only_with_the_same_regions_and_frames(predi
         Path("out/clip_landmarks.unfinished"),
     )
     seen[:], limit = [], 3 * 32
-    monkeypatch.setattr("zoo.inference.chain.loop.thread_map", map)
+    monkeypatch.setattr("zoo.inference.search.is_thread_safe", lambda _: False)
     assert predict(words) != 0
     stored, limit = state.read_bytes()[:-5], np.inf  # the last region of frame 31 is incomplete
     for other, length in ((words, 22), (words.replace("rig", "other"), 38), (words + "39", 37)):

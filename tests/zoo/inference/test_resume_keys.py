@@ -5,34 +5,29 @@ from dataclasses import fields, replace
 import numpy as np
 import pytest
 
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from registry.thresholds import PredictThresholds
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.predictor import Predictor
-from zoo.inference.resume_keys import ResumeKeys
-from zoo.recordings.recording import VideoRecording
 
 
 @pytest.fixture(scope="module")
 def recording(tmp_path_factory):
     file = tmp_path_factory.mktemp("keys") / "clip.mp4"
     write_video(file, [draw([], (32, 32))] * 2, 25)
-    return VideoRecording(file)
+    return Recording(file)
 
 
 def count_resumed(model, recording, path):
     """Return how many frames are taken from a file, to which an empty one is then added."""
-    predictor, starts = Predictor(model), []
+    predictor = Predictor(model)
     chain = predictor.make_chain()
-
-    def iter_estimates(start):
-        starts.append(start)
-        yield Estimates.of_frame(np.zeros(0), np.zeros(0), np.zeros((0, *chain.pose.shape)))
-
-    keys = ResumeKeys(model, predictor.top_down)
-    keys.make_file(path, chain, recording, 0).collect(iter_estimates)
-    return starts[0]
+    log = predictor._open_log(chain, recording, 0, path)
+    count = len(log)
+    log.extend([Estimates.of_frame(np.zeros(0), np.zeros(0), np.zeros((0, *chain.pose.shape)))])
+    return count
 
 
 def another(value):

@@ -19,8 +19,8 @@ from tests.support.tiny.colour_animals import make_model as make_plain_model
 from zoo.annotate.frame_selection import select_frames
 from zoo.inference import predict as predict_module
 from zoo.inference.chain import zoom as zoom_module
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.results.result_files import ResultFiles
 
 

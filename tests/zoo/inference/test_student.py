@@ -10,6 +10,7 @@ from PIL import Image
 
 import zoo
 from components.bottlenecks.peak import Peak
+from components.data.media.recording import Recording
 from components.data.students.following import Observer
 from components.pipelines.student import Student
 from registry.findings import collect_findings
@@ -25,7 +26,6 @@ from tests.support.tiny.students import (
     save_clip,
 )
 from zoo.inference.predictor import Predictor
-from zoo.recordings.recording import VideoRecording
 
 
 def walk(t):
@@ -184,7 +184,7 @@ def test_an_interrupted_prediction_goes_on_where_it_stopped(model, tmp_path, mon
 
     def run():
         looks.clear()
-        return Predictor(model).run(VideoRecording(clip), "clip", {0: file}).tracks, len(looks)
+        return Predictor(model).run(Recording(clip), "clip", {0: file}).tracks, len(looks)
 
     whole, num_looks = run()
     content = file.read_bytes()

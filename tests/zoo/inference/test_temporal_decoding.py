@@ -172,7 +172,7 @@ def test_min_score_applies_to_the_chosen_peak(model, folder):
 
 def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
-    monkeypatch.setattr("zoo.inference.chain.loop.thread_map", map)
+    monkeypatch.setattr("zoo.inference.search.is_thread_safe", lambda _: False)
 
     def run(out):
         model.seen, inputs = 0, [folder / "clip.avi"]
@@ -192,7 +192,7 @@ def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
 @pytest.mark.parametrize("is_changed", [False, True])
 def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkeypatch, is_changed):
     monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
-    monkeypatch.setattr("zoo.inference.chain.loop.thread_map", map)
+    monkeypatch.setattr("zoo.inference.search.is_thread_safe", lambda _: False)
     video = shutil.copyfile(folder / "clip.avi", tmp_path / "clip.avi")
     os.utime(video, (1, 1))
     model.seen, model.stop_at = 0, 8

@@ -1,24 +1,22 @@
 """Detect, crop, find keypoints and track, with networks that read colours and so make no errors."""
 
-import hashlib
-
 import cv2
 import numpy as np
 import pytest
 import torch
 
 import zoo
+from components.data.media.frame import Frame
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from registry.errors import ConfigError
 from registry.instances import Detections, Identities
 from registry.thresholds import PredictThresholds
 from tests.support.tiny.colour_animals import NUM_FRAMES, SIDE, draw, make_model, truth
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.resume_file import ResumeFile
+from zoo.inference.chain.locators import TopDown
+from zoo.inference.chain.resume_file import EstimateLog
 from zoo.inference.predictor import Predictor
-from zoo.recordings.frame import Frame
-from zoo.recordings.recording import VideoRecording
 
 
 @pytest.fixture(scope="module")
@@ -91,7 +89,7 @@ def test_an_interrupted_run_resumes_to_the_same_points(clip, tmp_path, kept_byte
     predictor, file = Predictor(make_model(), "colours"), tmp_path / "unfinished"
 
     def run():
-        return predictor.run(VideoRecording(clip), "clip", {0: file}).tracks.xy
+        return predictor.run(Recording(clip), "clip", {0: file}).tracks.xy
 
     expected, stored = run(), file.read_bytes()
     file.write_bytes(stored[:kept_bytes])
@@ -99,21 +97,17 @@ def test_an_interrupted_run_resumes_to_the_same_points(clip, tmp_path, kept_byte
     assert len(file.read_bytes()) == len(stored)
 
 
-def test_resuming_starts_at_the_first_incomplete_frame_of_the_released_layout(tmp_path):
-    nan, starts = np.nan, []
-    rows = [[nan, 0.9, 40, 5, 5, 1], [1, 0.8, 40, 6, 6, 1], [1, *[nan] * 5], [nan, 0.7, 9, 8, 8, 1]]
-    header, file = hashlib.sha256(b"key").digest(), tmp_path / "rows"
-    file.write_bytes(header + np.array(rows, "<f4").tobytes())
+def test_resuming_starts_at_the_first_incomplete_frame(tmp_path):
+    def frame(*xs):
+        peaks = np.reshape([(x, 0, 1) for x in xs], (-1, 1, 1, 3))
+        return Estimates.of_frame(np.ones(len(xs)), np.ones(len(xs)), peaks)
 
-    def iter_estimates(start):
-        starts.append(start)
-        return [Estimates(np.array([0, 1]), np.ones(1), np.ones(1), np.full((1, 1, 1, 3), 9))]
-
-    found = ResumeFile(file, "key", (1, 1, 3), is_top_down=True).collect(iter_estimates)
-    assert (starts, found.counts.tolist()) == ([2], [2, 0, 0, 1])
-    assert found.xy[:, 0, 0].tolist() == [5, 6, 9]
-    stored = np.frombuffer(file.read_bytes()[len(header) :], "<f4").reshape(-1, 6)
-    np.testing.assert_allclose(stored, [*rows[:3], rows[2], [1, 1, 1, 9, 9, 9]])
+    file = tmp_path / "rows"
+    EstimateLog((1, 1, 3), file, "key").extend([frame(5, 6), frame(), frame(7, 8)])
+    file.write_bytes(file.read_bytes()[:-1])
+    EstimateLog((1, 1, 3), file, "key").extend([frame(9)])
+    found = EstimateLog((1, 1, 3), file, "key").to_estimates()
+    assert (found.counts.tolist(), found.xy[:, 0, 0].tolist()) == ([2, 0, 1], [5, 6, 9])
 
 
 class LowerFirst:

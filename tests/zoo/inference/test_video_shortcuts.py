@@ -7,14 +7,14 @@ import pytest
 import torch
 
 import zoo
+from components.data.media.frame import Frame
+from components.data.media.recording import Recording
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.detectors.centernet import CenterNet
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predict as predict_module
 from zoo.inference.predictor import Predictor
-from zoo.recordings.frame import Frame
-from zoo.recordings.recording import VideoRecording
 
 LENGTH, SIZE = 72, (128, 96)
 
@@ -70,7 +70,7 @@ def test_neither_resuming_nor_the_batch_size_changes_the_keyframes(clip, tmp_pat
 
     def run(batch_size):
         predictor = Predictor(make_model(single=True), "colours", batch_size=batch_size)
-        return predictor.run(VideoRecording(clip), "clip", {0: file}).tracks.xy
+        return predictor.run(Recording(clip), "clip", {0: file}).tracks.xy
 
     expected, stored = run(16), file.read_bytes()
     file.write_bytes(stored[: 32 + (len(stored) - 32) // LENGTH * num_stored])

@@ -21,6 +21,7 @@ from registry import build, load_config
 from registry.contract import Encoding, Landmarks, Pose
 from registry.framing import stated_framing
 from registry.training.work_dir import load_pipeline
+from tests.support.frames import iter_frames
 from tests.support.platforms import needs_symlinks
 from tests.support.runs import CONFIG as RECONSTRUCTION
 from tests.support.runs import write_config
@@ -208,7 +209,7 @@ def test_a_file_is_written_frame_by_frame(tmp_path, name):
     write(tmp_path / name, counted(frames, alive), 20)
     # the first is kept to compare sizes with
     assert (len(alive), max(alive)) == (4, 3)
-    back = list(video.iter_frames(tmp_path / name))
+    back = list(iter_frames(tmp_path / name))
     assert len(back) == 4  # equal ones, too
     np.testing.assert_allclose(back, frames, atol=1 if name.endswith("gif") else 12)
     if name.endswith("gif"):
@@ -245,7 +246,7 @@ def command(capsys):
 
 
 def colours(path):
-    return np.stack([frame.astype(int) for frame in video.iter_frames(path)])
+    return np.stack([frame.astype(int) for frame in iter_frames(path)])
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ import pytest
 from PIL import Image
 
 from components.datasets.puppets import Puppets
+from tests.support.frames import iter_frames
 from zoo.cli import main
 
 MODEL = "factorized-puppets"
@@ -62,7 +63,6 @@ def test_a_forecast_shows_what_was_seen_and_what_comes(clip, tmp_path, capsys):
     words = ["forecast", "forecast-puppets", str(clip), "--out", str(out), "--frames", "3"]
     assert main(words) == 0
     assert "10 frames seen, 3 predicted" in capsys.readouterr().out
-    from components.data.media.video import iter_frames
 
     frames = list(iter_frames(out))
     assert len(frames) == 13

@@ -2,15 +2,17 @@
 
 import struct
 import sys
+from pathlib import Path
 
 import numpy as np
 import pytest
 from PIL import Image, ImageCms
 
-from components.data.media.displayed import iter_displayed, read_displayed
+from components.data.media.displayed import read_displayed
 from components.data.media.images import image_size, read_image
 from components.data.media.transparency import read_rgba
 from zoo.cli import main
+from zoo.rendering.clip_files import open_clip
 
 pytestmark = pytest.mark.filterwarnings("always::UserWarning")
 COMMANDS = {
@@ -62,7 +64,7 @@ def test_a_profile_is_applied_to_the_upright_image_but_not_for_training(tmp_path
     if suffix == "heic":
         image = pytest.importorskip("pillow_heif").from_bytes("RGB", image.size, image.tobytes())
     image.save(file, icc_profile=swapped_profile(), exif=exif.tobytes(), quality=95)
-    [shown] = iter_displayed(file)
+    [shown] = open_clip(file)
     np.testing.assert_allclose(shown, np.full((64, 32, 3), (30, 90, 200)), atol=3)
     np.testing.assert_allclose(read_image(file)[0, 0], (200, 90, 30), atol=3)
     assert image_size(file) == (32, 64)
@@ -87,7 +89,7 @@ def test_no_command_draws_what_is_hidden(run, command):
     results = []
     for colour in ((255, 0, 0, 0), (255, 255, 255, 255)):
         run(command, Image.new("RGBA", (64, 64), colour))
-        results.append(list(iter_displayed(COMMANDS[command].split()[-1])))
+        results.append(list(open_clip(Path(COMMANDS[command].split()[-1]))))
     np.testing.assert_array_equal(*results)
 
 

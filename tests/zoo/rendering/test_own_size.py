@@ -9,7 +9,7 @@ import pytest
 import torch
 
 from components.data.media.images import read_image
-from components.data.media.video import VideoReader, iter_frames
+from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
 from components.ops.grid import plane
 from components.pipelines.motion_transfer import MotionTransfer
@@ -17,6 +17,7 @@ from components.visualization.images import write_png
 from registry import PIPELINES, build
 from registry.contract import Landmarks
 from tests.support.cases import for_each
+from tests.support.frames import iter_frames
 from tests.support.tiny.drawing_plugin import Shift
 from tests.support.tiny.warping import make_rigid, rigid_run, warping_node, write_run
 from zoo.cli import main

@@ -12,6 +12,7 @@ import zoo
 from components.data.formats import limits, spreadsheet
 from components.data.formats.detect_format import read_labels
 from components.data.formats.result_formats import FORMATS
+from components.data.media.recording import Recording
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from tests.support.cases import for_each
@@ -19,7 +20,6 @@ from zoo.annotate.project import LabelProject
 from zoo.cli import main
 from zoo.fewshot.labels.label_table import from_normalized, labelled_instances, open_labelled
 from zoo.inference.anchors import read_identities, select_recording
-from zoo.recordings.recording import VideoRecording
 
 KEYPOINTS = ["nose", "Rücken", "left ear", "tail_x", "=paw", "a,b"]
 INDIVIDUALS = ["ann", "bob 2", "bob 10", "émil"]  # in natural order
@@ -97,7 +97,7 @@ def test_whatever_takes_labels_takes_the_format(kind, clip, tmp_path, capsys):
     assert_same_poses(from_normalized(project.data, project.instances.items(), project.names))
 
     named = read_identities(file, tracks.names)
-    anchors = select_recording(named, file, VideoRecording(clip), 8)
+    anchors = select_recording(named, file, Recording(clip), 8)
     assert anchors.individuals == tracks.individuals
     assert (anchors.individual_ids.tolist(), anchors.row_places) == (
         list(animals),
@@ -165,7 +165,7 @@ def test_identities_are_not_applied_to_a_namesake(clip, tmp_path):
         video.parent.mkdir()
         shutil.copyfile(clip, video)
     named = read_identities(file, ["nose"])
-    found = [select_recording(named, file, VideoRecording(video), 8).row_places for video in videos]
+    found = [select_recording(named, file, Recording(video), 8).row_places for video in videos]
     assert found == [[], [(0, 3)]]
 
 

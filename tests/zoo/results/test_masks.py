@@ -14,10 +14,10 @@ from PIL import Image
 
 import zoo
 from components.data.formats.frame_names import FrameNames
+from components.data.media.own_results import name_of_drawn
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
 from zoo.cli.app import main
-from zoo.recordings.recording import name_of_drawn
 from zoo.results.masks import ABSENT, Masks, MaskSpool
 from zoo.results.result_files import ResultFiles
 

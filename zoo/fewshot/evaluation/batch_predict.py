@@ -9,13 +9,13 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from components.data.media.frame import Frame
 from registry.runtime.device import select_device
 from registry.type_aliases import Array
-from zoo.inference.chain.detection import WholeFrames
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import WholeFrames
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator
-from zoo.recordings.frame import Frame
 
 BATCH_SIZE = 8
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import cv2
 import numpy as np
 
+from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.recordings.frame import Array, Frame
 
 PATCH_SIZE = 48  # pixels; each is the mean of its part of a crop, which forgives a small error
 VALUES_PER_KEYPOINT = 4

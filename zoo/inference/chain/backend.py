@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from itertools import chain, islice
 from typing import Any, TypeVar
 
@@ -14,10 +14,10 @@ from torch import nn
 from components.layers.acceleration import Accelerator, can_accelerate
 from components.layers.networks.light_unet import LightUNet
 from registry.runtime.precision import replace_modules, with_forward
+from registry.runtime.workers import map_ahead
 
 Module = TypeVar("Module", bound=nn.Module)
-Item = TypeVar("Item")
-Result = TypeVar("Result")
+Mapper = Callable[[Callable[[Any], Any], Iterable[Any]], Iterator[Any]]
 
 MIN_PASSES = 1500  # through a light U-Net; fewer do not repay its conversion
 MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
@@ -28,7 +28,7 @@ def accelerate(model: Module) -> Module:
 
     It shares the tensors of ``model``, which is not changed, and has the same state dict; later
     changes of the weights do not reach its U-Nets. ``model`` itself is returned if it has no light
-    U-Net in evaluation mode, in float32 and on the CPU. If ONNX Runtime is installed but fails,
+    U-Net in evaluation mode, in float32 and on the CPU. If ONNX Runtime fails,
     torch is used, and a line on stderr says so.
     """
     speed_up = Accelerator()
@@ -45,28 +45,29 @@ def accelerate(model: Module) -> Module:
     return replace_modules(model, convert)
 
 
-def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
-    """Yield ``function(item)`` in order, computed ahead by threads that divide torch's cores.
+@contextmanager
+def share_cores(is_allowed: bool = True) -> Iterator[Mapper]:
+    """Provide a ``map`` whose results are computed ahead, by threads that divide torch's cores.
 
     Networks of this size run faster with one core per batch than with all cores on one batch.
     A single item is computed in the calling thread, with all cores.
     """
-    items = iter(items)
-    if len(first_two := list(islice(items, 2))) < 2:
-        yield from map(function, first_two)
-        return
     num_cores = torch.get_num_threads()
     num_workers = min(num_cores, MAX_PARALLEL_BATCHES)
     cores_per_worker = max(num_cores // num_workers, 1)
-    pending = deque[Future[Result]]()
     pool = ThreadPoolExecutor(num_workers, "predict", torch.set_num_threads, (cores_per_worker,))
+
+    def map_in_threads(function: Callable[[Any], Any], items: Iterable[Any]) -> Iterator[Any]:
+        items = iter(items)
+        if len(first_two := list(islice(items, 2))) < 2:
+            return map(function, first_two)
+        jobs = map_ahead(
+            lambda item: pool.submit(function, item), chain(first_two, items), num_workers + 1
+        )
+        return (result for _, result in jobs)
+
     try:
-        for item in chain(first_two, items):
-            pending.append(pool.submit(function, item))
-            if len(pending) > num_workers:
-                yield pending.popleft().result()
-        while pending:
-            yield pending.popleft().result()
+        yield map_in_threads if is_allowed else map
     finally:
         pool.shutdown(cancel_futures=True)
         torch.set_num_threads(num_cores)  # the workers' setting would apply to later threads

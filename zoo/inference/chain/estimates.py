@@ -5,10 +5,30 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
+import cv2
 import numpy as np
 
+from components.data.media.resize import Crop
 from registry.instances import Instances
-from zoo.recordings.frame import Array
+from registry.type_aliases import Array
+
+
+@dataclass(frozen=True, slots=True)
+class WindowMask:
+    """The mask of an instance, as a PNG file that is stretched over a window of its frame."""
+
+    png: bytes
+    window: Crop
+
+    @classmethod
+    def of_pixels(cls, pixels: Array, window: Crop) -> WindowMask:
+        """Return that of pixels (h, w) bool."""
+        encoded = cv2.imencode(".png", pixels.astype(np.uint8), (cv2.IMWRITE_PNG_BILEVEL, 1))[1]
+        return cls(encoded.tobytes(), window)
+
+    def to_pixels(self) -> Array:
+        """Return the pixels (h, w) bool."""
+        return np.array(cv2.imdecode(np.frombuffer(self.png, np.uint8), cv2.IMREAD_GRAYSCALE), bool)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -22,6 +42,7 @@ class Estimates:
         peaks: (M, K, P, 3), P candidates for each keypoint: x and y in pixels, and a score, which
             is NaN if the model has none. The first is the model's point; absent ones are NaN.
         appearance: (M, D), as in ``Instances``; None unless a tracker needs it.
+        masks: (M,), a `WindowMask` for each instance, if the model gives any.
     """
 
     counts: Array
@@ -29,6 +50,7 @@ class Estimates:
     sides: Array
     peaks: Array
     appearance: Array | None = None
+    masks: Array | None = None
 
     @classmethod
     def of_frame(cls, scores: Array, sides: Array, peaks: Array) -> Estimates:
@@ -37,7 +59,7 @@ class Estimates:
 
     @classmethod
     def concatenate(cls, parts: Iterable[Estimates]) -> Estimates:
-        """Join the estimates of consecutive runs of frames; there must be at least one."""
+        """Join those of consecutive runs of frames, without masks; there must be at least one."""
         fields = zip(*((p.counts, p.scores, p.sides, p.peaks, p.appearance) for p in parts))
         return cls(*(np.concatenate(arrays) for arrays in fields if arrays[0] is not None))
 
@@ -48,13 +70,22 @@ class Estimates:
         rows = (self.frames >= first) & ((self.frames - first) % step == 0)
         return replace(self.select(rows), counts=self.counts[first::step])
 
+    def head(self, num_frames: int) -> Estimates:
+        """Return the estimates of the first frames."""
+        return replace(self.select(self.frames < num_frames), counts=self.counts[:num_frames])
+
     def select(self, rows: Array) -> Estimates:
         """Return all frames, with only those instances that a mask (M,) selects."""
         if rows.all():
             return self
-        appearance = None if self.appearance is None else self.appearance[rows]
-        fields = self.scores[rows], self.sides[rows], self.peaks[rows], appearance
-        return Estimates(np.bincount(self.frames[rows], minlength=len(self.counts)), *fields)
+        return Estimates(
+            np.bincount(self.frames[rows], minlength=len(self.counts)),
+            self.scores[rows],
+            self.sides[rows],
+            self.peaks[rows],
+            None if self.appearance is None else self.appearance[rows],
+            None if self.masks is None else self.masks[rows],
+        )
 
     @property
     def frames(self) -> Array:

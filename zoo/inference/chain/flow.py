@@ -13,15 +13,16 @@ from itertools import pairwise
 import cv2
 import numpy as np
 
+from components.data.media.frame import Frame
 from components.data.media.resize import fit_image, resize_by_halving, to_normalized, to_pixels
 from components.data.motion.point_tracking import track_points
 from components.ops.confidence import MIN_SCORE
 from registry.assignment import match
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.left_right import Pairs
-from zoo.recordings.frame import Array, Frame
 
 # In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
 MARGIN, MAX_VIEW = 0.25, 4

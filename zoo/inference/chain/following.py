@@ -13,14 +13,15 @@ from typing import NamedTuple
 
 import numpy as np
 
+from components.data.media.frame import Frame
 from registry.assignment import match
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
-from zoo.inference.chain.detection import TopDown
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
 from zoo.inference.chain.presence import MAX_CONTACT_DISTANCE
-from zoo.recordings.frame import Array, Frame
 
 
 class _Found(NamedTuple):

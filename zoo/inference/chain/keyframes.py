@@ -11,7 +11,7 @@ import numpy as np
 
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
-from zoo.recordings.frame import Array
+from registry.type_aliases import Array
 
 Found = TypeVar("Found")
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 
 import numpy as np
 
-from zoo.recordings.frame import Array
+from registry.type_aliases import Array
 
 Pairs = Sequence[Sequence[int]]  # the indices of each left keypoint and its right partner
 

@@ -1,4 +1,4 @@
-"""The prediction loop: frames go through detect, crop and pose, a few at a time."""
+"""The chain of a model: frames go through locator, crop and network, a few at a time."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from typing import NamedTuple
 import numpy as np
 
 from components.data.formats.regions import Region
+from components.data.media.frame import Frame
 from registry.instances import Detections
 from registry.runtime.threads import is_thread_safe
 from zoo.inference.chain.appearance import describe
-from zoo.inference.chain.backend import thread_map
+from zoo.inference.chain.backend import Mapper, share_cores
 from zoo.inference.chain.cuts import split_shots
-from zoo.inference.chain.detection import Detection, TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.flow import carry_poses, near_poses
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import bisect_frames, detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.left_right import Pairs
+from zoo.inference.chain.locators import Locator, TopDown
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
 from zoo.inference.chain.presence import is_clear
 from zoo.inference.chain.scenery import Scenery
 from zoo.inference.chain.zoom import choose_zoom, score_estimates
-from zoo.recordings.frame import Frame
 
 # In sides of a usual crop: a view around a faint detection, and a frame that is taken as a whole.
 WIDER_VIEW, MAX_WHOLE_VIEW = 1.3, 2.0
@@ -70,7 +70,7 @@ class Chain:
             and its left and right joints are easily confused.
     """
 
-    detection: Detection
+    detection: Locator
     pose: PoseEstimator
     use_keyframes: bool = False
     zoom: float = 1.0
@@ -98,13 +98,29 @@ class Chain:
         megapixels = FLOW_MEMORY_FACTOR * self.pose.model.predict_thresholds.max_chunk_megapixels
         return min(count, max(round(megapixels * 1e6) // math.prod(size), 1))
 
-    def stream(self, frames: Iterable[Frame]) -> Iterator[Step]:
-        """Yield the steps of any number of frames in order; except on MPS, threads work ahead."""
-        return (step for [step] in stream_together([self], frames))
+    @property
+    def origin(self) -> tuple[int, int]:
+        """The pixel of a whole frame at which its region begins."""
+        return (0, 0) if self.region is None else self.region.origin
+
+    def restart(self, earlier: Estimates | None = None) -> Chain:
+        """Return a chain for the frames after some estimates; this one has no memory."""
+        return self
+
+    def stream(self, frames: Iterable[Frame], mapper: Mapper = map) -> Iterator[Step]:
+        """Yield the steps of any number of frames in order; ``mapper`` may work ahead."""
+        frames = iter(frames)
+        tasks = (
+            [first, *islice(frames, self.frames_per_task(first.image.shape[:2]) - 1)]
+            for first in frames
+        )
+        return mapper(self.step, tasks)
 
     def iter_estimates(self, frames: Iterable[Frame]) -> Iterator[Estimates]:
-        """Yield the instances of each frame."""
-        return (estimates for step in self.stream(frames) for estimates in step.estimates)
+        """Yield the instances of each frame; except on MPS, threads work ahead."""
+        with share_cores(is_thread_safe(self.pose.model)) as mapper:
+            for step in self.stream(frames, mapper):
+                yield from step.estimates
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
@@ -119,7 +135,7 @@ class Chain:
             if self.describes:
                 found = replace(found, appearance=describe(frame, found))
             if self.region is not None:
-                offset = np.array([*self.region.origin, 0], np.float32)
+                offset = np.array([*self.origin, 0], np.float32)
                 found = replace(found, peaks=found.peaks + offset)
             step.estimates[t] = found
         return step
@@ -281,26 +297,3 @@ def _join_steps(steps: Sequence[Step]) -> Step:
         [found for step in steps for found in step.detections],
         next((step.first_pass for step in steps if step.first_pass is not None), None),
     )
-
-
-def frames_per_task(chains: Sequence[Chain], size: Sequence[int]) -> int:
-    """Return how many frames with these two sides `stream_together` hands to a thread at a time."""
-    return max(chain.frames_per_task(size) for chain in chains)
-
-
-def stream_together(chains: Sequence[Chain], frames: Iterable[Frame]) -> Iterator[list[Step]]:
-    """Yield a step of each chain for every few frames, which are therefore decoded only once."""
-
-    def run(chain: Chain, task: list[Frame]) -> Step:
-        # Keyframes must not lie further apart because another region follows several animals.
-        count = chain.frames_per_task(task[0].image.shape[:2])
-        steps = [chain.step(task[start : start + count]) for start in range(0, len(task), count)]
-        return _join_steps(steps)
-
-    frames = iter(frames)
-    tasks = (
-        [first, *islice(frames, frames_per_task(chains, first.image.shape[:2]) - 1)]
-        for first in frames
-    )
-    mapper = thread_map if is_thread_safe(chains[0].pose.model) else map
-    return mapper(lambda task: [run(chain, task) for chain in chains], tasks)

@@ -11,14 +11,15 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import to_normalized, to_pixels
 from components.ops.flips import flip_order
 from registry.contract import Landmarks
 from registry.runtime.precision import EXACT
+from registry.type_aliases import Array
 from zoo.inference.chain.temporal_decoding import find_peaks
 from zoo.models.model import Model
-from zoo.recordings.frame import Array, Frame
 
 
 class ForwardPass(NamedTuple):

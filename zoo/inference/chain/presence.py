@@ -10,8 +10,8 @@ import numpy as np
 
 from registry.assignment import match
 from registry.thresholds import PredictThresholds
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.recordings.frame import Array
 
 MAX_CONTACT_DISTANCE = 0.5  # between the middles of two poses, in sides of a crop
 LINK_FACTOR = 1.4  # times ``max_shift``, since the middle of a faint pose jumps about

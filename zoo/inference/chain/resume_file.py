@@ -1,139 +1,139 @@
-"""``NAME_landmarks.unfinished``, the file from which an interrupted prediction resumes.
+"""Collect the estimates of a clip, and keep them in ``NAME_landmarks.unfinished`` to resume from.
 
-It holds the SHA-256 of a key, then rows of little-endian float32. Without a detector, a row is the
-peaks of one frame. With one, a row is an instance: 1 if it is the last of its frame, its score, its
-side, its peaks and perhaps its appearance; a frame without instances has a row of NaN. With
-regions, each region of a frame counts as a frame.
-If the networks compute in less than float32, the name of that precision precedes the digest.
+That file holds the name of the networks' precision, the SHA-256 of a key, and a record for each
+frame and region. A record begins with its length. It has the number of instances, and for each a
+row of little-endian float32: score, side, peaks and perhaps appearance. Any masks follow, each as
+its window, its length and a PNG file.
 """
 
 from __future__ import annotations
 
 import contextlib
 import hashlib
+import io
 import math
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+import struct
+from array import array
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import numpy as np
 
 from registry.io.atomic import translate_disk_errors
 from registry.runtime.precision import EXACT, LOWER_PRECISIONS
-from zoo.inference.chain.estimates import Estimates
-from zoo.recordings.frame import Array
+from zoo.inference.chain.estimates import Estimates, WindowMask
 
-ENDS_FRAME, SCORE, SIDE, PEAKS = 0, 1, 2, 3  # the columns of a row with a detector
-CHUNK_ROWS = 4096
+SCORE, SIDE, PEAKS = 0, 1, 2  # the columns of a row
 TAG_BYTES = 16
-TAGS = {name: name.encode().ljust(TAG_BYTES) for name in LOWER_PRECISIONS}
+RECORD_HEAD = struct.Struct("<3I")  # the bytes after it, the instances, and the columns
+MASK_HEAD = struct.Struct("<4iI")
 
 
 def read_precision(paths: Iterable[Path]) -> str | None:
     """Return the precision in which the first of these files that exists was begun, or None."""
     for path in filter(Path.is_file, paths):
         with path.open("rb") as file:
-            if start := file.read(TAG_BYTES):
-                return next((name for name, tag in TAGS.items() if tag == start), EXACT)
+            if (name := file.read(TAG_BYTES).decode("latin-1").strip()) in (
+                EXACT,
+                *LOWER_PRECISIONS,
+            ):
+                return name
     return None
 
 
-@dataclass(frozen=True)
-class ResumeFile:
-    """The stored estimates of one clip.
+class EstimateLog:
+    """The estimates of one clip so far. With regions, each region of a frame counts as a frame.
 
-    Attributes:
-        path: where an earlier call may have left rows. The caller has claimed it.
-        key: what the rows depend on; a file with another key is started anew.
+    Args:
         shape: (K, P, 3), that of one instance's peaks.
-        is_top_down: whether a detector finds the instances.
-        appearance_length: D, the values that describe an instance's appearance; 0 for none.
+        path: where an earlier call may have left records, which the caller has claimed; or None.
+        key: what the records depend on; a file with another key is started anew.
         precision: that of the networks.
     """
 
-    path: Path
-    key: str
-    shape: tuple[int, int, int]
-    is_top_down: bool
-    appearance_length: int = 0
-    precision: str = EXACT
+    def __init__(
+        self,
+        shape: tuple[int, int, int],
+        path: Path | None = None,
+        key: str = "",
+        precision: str = EXACT,
+    ) -> None:
+        self._shape, self._path = shape, path
+        digest = hashlib.sha256(key.encode("utf-8", "replace")).digest()
+        self._header = precision.encode().ljust(TAG_BYTES) + digest
+        self._counts, self._rows, self._masks = array("q"), bytearray(), list[WindowMask]()
+        self._num_columns = PEAKS + math.prod(shape)
+        self._file_size = len(self._header)
+        for record in self._iter_stored():
+            self._add(record)
 
-    def collect(self, iter_estimates: Callable[[int], Iterable[Estimates]]) -> Estimates:
-        """Return the estimates of the whole clip, appending new ones to the file as they come.
+    def __len__(self) -> int:
+        return len(self._counts)
 
-        Args:
-            iter_estimates: given the index of a frame, yields the estimates from there on.
+    def extend(self, frames: Iterable[Estimates]) -> None:
+        """Add the estimates of each further frame, and append them to the file as they come.
 
         Raises:
             OSError: the file cannot be written.
         """
-        file, header = self.path, self._header(self.key)
-        with translate_disk_errors(file):
-            start, data = self._read_whole_frames()
-            size = len(data)
-            del data  # the rows wait on the disk, while the frames take the memory
-            with contextlib.ExitStack() as stack:
-                writer = None
-                for estimates in iter_estimates(start):
-                    if writer is None:  # opened late, so that an unreadable input leaves no file
-                        writer = stack.enter_context(file.open("r+b" if start else "wb"))
-                        writer.write(header)
-                        writer.seek(len(header) + size)
-                        writer.truncate()
-                    size += writer.write(self._to_rows(estimates).astype("<f4").tobytes())
-                    writer.flush()
-            rows = np.fromfile(file, "<f4", size // 4, offset=len(header)) if size else np.zeros(0)
-        return self._from_rows(rows.reshape(-1, self._row_length))
+        with contextlib.ExitStack() as stack:
+            file = None
+            for record in map(_encode, frames):
+                # It is opened late, so that an unreadable input leaves no file.
+                if file is None and self._path is not None:
+                    stack.enter_context(translate_disk_errors(self._path))
+                    file = stack.enter_context(self._path.open("r+b" if len(self) else "wb"))
+                    file.write(self._header)
+                    file.seek(self._file_size)
+                    file.truncate()
+                if file is not None:
+                    file.write(record)
+                    file.flush()
+                self._add(record)
 
-    @property
-    def _row_length(self) -> int:
-        return PEAKS * self.is_top_down + math.prod(self.shape) + self.appearance_length
+    def to_estimates(self) -> Estimates:
+        """Return all frames. They share its memory, and must be gone before it is extended."""
+        rows = np.frombuffer(self._rows, "<f4").reshape(-1, self._num_columns)
+        end = PEAKS + math.prod(self._shape)
+        return Estimates(
+            np.array(self._counts),
+            rows[:, SCORE],
+            rows[:, SIDE],
+            rows[:, PEAKS:end].reshape(-1, *self._shape),
+            rows[:, end:] if self._num_columns > end else None,
+            np.array(self._masks, object) if self._masks else None,
+        )
 
-    def _header(self, key: str) -> bytes:
-        length = self.appearance_length
-        text = f"{key} {length} of appearance" if length else key
-        digest = hashlib.sha256(text.encode("utf-8", "replace")).digest()
-        return TAGS.get(self.precision, b"") + digest
+    def _iter_stored(self) -> Iterator[bytes]:
+        """Yield the whole records of the file, without a partly written one."""
+        if self._path is None or not self._path.is_file():
+            return
+        with translate_disk_errors(self._path), self._path.open("rb") as file:
+            if file.read(len(self._header)) != self._header:
+                return
+            end = self._path.stat().st_size
+            while len(head := file.read(RECORD_HEAD.size)) == RECORD_HEAD.size:
+                length, _, num_columns = RECORD_HEAD.unpack(head)
+                if file.tell() + length > end or not num_columns:  # a crash may leave zeros
+                    return
+                yield head + file.read(length)
 
-    def _read_whole_frames(self) -> tuple[int, bytearray]:
-        """Return the number of stored frames and their rows, without a partly written frame."""
-        stored = self.path.read_bytes() if self.path.is_file() else b""
-        header = self._header(self.key)
-        if not stored.startswith(header):
-            return 0, bytearray()
-        length = self._row_length
-        num_frames = num_rows = (len(stored) - len(header)) // (4 * length)
-        if self.is_top_down:
-            values = np.frombuffer(stored, "<f4", num_rows * length, len(header))
-            ends = np.flatnonzero(values[ENDS_FRAME::length] == 1)
-            num_frames, num_rows = len(ends), int(ends.max(initial=-1)) + 1
-        return num_frames, bytearray(memoryview(stored)[len(header) :][: 4 * length * num_rows])
+    def _add(self, record: bytes) -> None:
+        _, count, self._num_columns = RECORD_HEAD.unpack_from(record)
+        body = io.BytesIO(record[RECORD_HEAD.size :])
+        self._counts.append(count)
+        self._rows += body.read(4 * count * self._num_columns)
+        while head := body.read(MASK_HEAD.size):
+            left, top, width, height, length = MASK_HEAD.unpack(head)
+            self._masks.append(WindowMask(body.read(length), (left, top, width, height)))
+        self._file_size += len(record)
 
-    def _to_rows(self, estimates: Estimates) -> Array:
-        peaks = estimates.peaks.reshape(-1, math.prod(self.shape))
-        if not self.is_top_down:
-            return peaks
-        sizes = estimates.counts.clip(min=1)
-        rows = np.full((sizes.sum(), self._row_length), np.nan, np.float32)
-        rows[sizes.cumsum() - 1, ENDS_FRAME] = 1
-        is_instance = np.repeat(estimates.counts > 0, sizes)
-        appearance = () if estimates.appearance is None else (estimates.appearance,)
-        columns = estimates.scores, estimates.sides, peaks, *appearance
-        rows[is_instance, SCORE:] = np.column_stack(columns)
-        return rows
 
-    def _from_rows(self, rows: Array) -> Estimates:
-        if not self.is_top_down:
-            ones = np.ones(len(rows), np.float32)
-            return Estimates(ones.astype(int), ones, ones, rows.reshape(-1, *self.shape))
-        ends, is_instance = rows[:, ENDS_FRAME] == 1, np.isfinite(rows[:, SCORE])
-        counts = np.bincount((ends.cumsum() - ends)[is_instance], minlength=ends.sum())
-        # The instances move up in place, since a copy would double the memory of a long recording.
-        kept = np.flatnonzero(is_instance)
-        for start in range(0, len(kept), CHUNK_ROWS):
-            chunk = kept[start : start + CHUNK_ROWS]
-            rows[start : start + len(chunk)] = rows[chunk]
-        rows, end = rows[: len(kept)], PEAKS + math.prod(self.shape)
-        peaks = rows[:, PEAKS:end].reshape(-1, *self.shape)
-        appearance = rows[:, end:] if self.appearance_length else None
-        return Estimates(counts, rows[:, SCORE], rows[:, SIDE], peaks, appearance)
+def _encode(frame: Estimates) -> bytes:
+    peaks = frame.peaks.reshape(len(frame.scores), math.prod(frame.peaks.shape[1:]))
+    appearance = () if frame.appearance is None else (frame.appearance,)
+    rows = np.column_stack((frame.scores, frame.sides, peaks, *appearance)).astype("<f4")
+    body = rows.tobytes()
+    for mask in () if frame.masks is None else frame.masks:
+        body += MASK_HEAD.pack(*mask.window, len(mask.png)) + mask.png
+    return RECORD_HEAD.pack(len(body), *rows.shape) + body

@@ -13,8 +13,8 @@ import cv2
 import numpy as np
 
 from registry.instances import Detections
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.recordings.frame import Array
 
 PATCH_SIDE, PATCH_CELLS = 0.4, 12  # what is compared: in sides of a crop, and its resolution
 MIN_CELL_PIXELS = 4  # along a side of a cell; more would cost time and remove little noise

@@ -13,9 +13,9 @@ from registry.data.loader import evenly_spaced
 from registry.instances import Identities, Instances
 from registry.protocols import OnlineTracker, Tracker
 from registry.tracking import start_online, track_recording
+from registry.type_aliases import Array
 from zoo.inference.chain.cuts import track_shots
 from zoo.inference.chain.estimates import Estimates
-from zoo.recordings.frame import Array
 
 NUM_COMPARED_FRAMES, MIN_STEPS = 200, 3
 

@@ -8,12 +8,12 @@ from itertools import islice
 
 import numpy as np
 
+from components.data.media.frame import Frame
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
-from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.pose import PoseEstimator
-from zoo.recordings.frame import Frame
 
 NUM_ZOOM_FRAMES = 6  # of a recording, on which the zooms are tried
 MAX_SURE_ZOOM = 1.5  # or its inverse; the detector measures sizes well within this factor

@@ -101,7 +101,7 @@ def test_display_matrices(suffix, degrees, flip):
     check(path := make(f"turned{suffix}", words))
     reader = VideoReader(path)
     stretched = [cv2.resize(frame, (32, 32), interpolation=cv2.INTER_AREA) for frame in reader]
-    assert difference(list(reader.iter_stretched(32)), stretched) < 5
+    assert difference(list(reader.iter_part(range(10**6), side=32)), stretched) < 5
     assert reader.is_mirrored_or_oblique == bool(flip)
     if suffix == ".mp4":
         assert reader.pixel_aspect_ratio == pytest.approx(3 / 4 if degrees % 180 else 4 / 3)
@@ -116,7 +116,7 @@ def test_oblique_display_matrices(matrix):
     assert difference(frames[:, 12:-12, 16:-16], expected[:, 12:-12, 16:-16]) < 2
     assert difference(frames, expected) < 9  # the two interpolate the rim differently
     stretched = [cv2.resize(frame, (32, 32), interpolation=cv2.INTER_AREA) for frame in frames]
-    assert difference(list(reader.iter_stretched(32)), stretched) < 5
+    assert difference(list(reader.iter_part(range(10**6), side=32)), stretched) < 5
 
 
 def test_a_mirrored_grey_video_whose_colours_are_skipped():

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from imageio_ffmpeg import get_ffmpeg_exe
 
-from components.data.media import downscale
+from components.data.media import recording
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
@@ -17,7 +17,7 @@ from components.data.media.video_writer import write_video
 @pytest.fixture
 def clip(tmp_path, monkeypatch):
     """Thirty frames in which a red bar jumps about; they count as large."""
-    monkeypatch.setattr(downscale, "MIN_PIXELS", 0)
+    monkeypatch.setattr(recording, "MIN_DOWNSCALED_PIXELS", 0)
     frames = np.full((30, 256, 384, 3), 40, np.uint8)
     for t, frame in enumerate(frames):
         frame[:192, t * 96 % 336 :][:, :48] = (250, 120, 120)
@@ -32,9 +32,11 @@ def converted(clip, name, before, after):
 
 
 def check_frames(file):
-    """Return the reader of `iter_downscaled`, after comparing with a plain one."""
-    ours, theirs = (VideoReader(file, warn=False) for _ in range(2))
-    frames = np.array(list(downscale.iter_downscaled(ours, 32)), int)
+    """Return the reader that has downscaled the frames, after comparing with a plain one."""
+    small, theirs = recording.Recording(file), VideoReader(file, warn=False)
+    small.input_side, ours = 32, small.reader
+    ours.warn = False
+    frames = np.array([frame.image for frame in small.iter_frames()], int)
     expected = np.array([fit_image(frame, 32)[0] for frame in theirs])
     assert (frames.shape, ours.missing) == (expected.shape, theirs.missing)
     assert np.abs(frames - expected).mean(axis=(1, 2, 3)).max() < 3

@@ -10,17 +10,18 @@ import tifffile
 from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
-from components.data.media import decoder, downscale
+from components.data.media import decoder
 from components.data.media.files import is_image, is_video
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size, read_image
 from components.data.media.timestamps import clean_timestamps
-from components.data.media.video import VideoReader, iter_frames
+from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.sources.find_clips import find_clips
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from registry.build import build
+from tests.support.frames import iter_frames
 
 H264 = "-c:v libx264 -pix_fmt yuv420p"
 
@@ -64,11 +65,10 @@ def red_channel(frames):
         ("dropped.avi", "-c:v mjpeg -vf select=n-3 -fps_mode vfr", 30, [0, 1, 2, 4, 5, 6, 7]),
     ],
 )
-def test_timestamps_are_those_of_the_container(tmp_path, monkeypatch, name, options, fps, ticks):
-    monkeypatch.setattr(downscale, "MIN_PIXELS", 0)
+def test_timestamps_are_those_of_the_container(tmp_path, name, options, fps, ticks):
     path = encode(tmp_path / name, gray_frames(), options, fps)
     reader, downscaled = VideoReader(path), VideoReader(path)
-    assert len(list(downscale.iter_downscaled(downscaled, 32))) == len(ticks)
+    assert len(list(downscaled.iter_part(range(100), side=32))) == len(ticks)
     for each in (reader, downscaled):
         np.testing.assert_allclose(each.timestamps(), np.array(ticks) / fps, atol=1e-6)
     assert downscaled._checksums is None  # it needed no second pass

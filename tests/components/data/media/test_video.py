@@ -19,10 +19,10 @@ from components.data.media import video
 from components.data.media.decoder import VideoDecoder
 from components.data.media.images import image_size, read_image
 from components.data.media.resize import check_crop, fit_affine, fit_image, to_normalized, to_pixels
-from components.data.media.video import iter_frames
 from components.data.media.video_writer import write_gif, write_video
 from registry.io.atomic import atomic_write
 from tests.support.browser import opened
+from tests.support.frames import iter_frames
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 
@@ -208,7 +208,7 @@ def test_a_gif_keeps_its_speed_with_delays_that_browsers_obey(tmp_path, fps, ste
 
 def test_gif_round_trip(tmp_path):
     write_gif(tmp_path / "clip.gif", clip(5), fps=10)
-    frames = list(video.iter_frames(tmp_path / "clip.gif"))
+    frames = list(iter_frames(tmp_path / "clip.gif"))
     assert [number(frame) for frame in frames] == [0, 1, 2, 3, 4]
 
 
@@ -217,7 +217,7 @@ def test_gif_keeps_a_plain_background_beside_similar_colours(tmp_path, backgroun
     frame = np.full((64, 256, 3), background, np.uint8)
     frame[:4] = np.arange(256)[:, None]
     write_gif(tmp_path / "clip.gif", [frame, frame[::-1]], fps=10)
-    first, second = video.iter_frames(tmp_path / "clip.gif")
+    first, second = iter_frames(tmp_path / "clip.gif")
     assert (first[4:] == background).all()
     assert np.abs(second[::-1].astype(int) - frame).max() <= 4
 
@@ -228,10 +228,10 @@ def test_frames_of_folder_is_in_natural_order(tmp_path):
     (tmp_path / ".9.png").touch()
     (tmp_path / "notes.txt").touch()
     (none := tmp_path / "none").mkdir()
-    assert [frame[0, 0, 0] for frame in video.iter_frames(tmp_path)] == [1, 9, 10]
-    assert len(list(video.iter_frames(tmp_path / "9.png"))) == 1
+    assert [frame[0, 0, 0] for frame in iter_frames(tmp_path)] == [1, 9, 10]
+    assert len(list(iter_frames(tmp_path / "9.png"))) == 1
     with pytest.raises(FileNotFoundError, match="no image in folder"):
-        list(video.iter_frames(none))
+        list(iter_frames(none))
 
 
 def test_writing_is_whole_or_not_at_all(tmp_path):

@@ -10,6 +10,7 @@ from typing import ClassVar, Protocol
 import cv2
 import numpy as np
 
+from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
 from components.data.motion.windows import detection_window
@@ -18,14 +19,14 @@ from registry.image_size import ImageSize
 from registry.instances import Detections
 from registry.protocols import InstanceDetector, with_defaults
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
+from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.scenery import Scenery
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
-from zoo.recordings.frame import Array, Frame
 
 
-class Detection(Protocol):
+class Locator(Protocol):
     """The first stage of the chain: :class:`WholeFrames` or :class:`TopDown`.
 
     Attributes:

@@ -16,14 +16,16 @@ from PIL import Image
 
 import zoo
 from components.data.media.display_matrix import Orientation
+from components.data.media.recording import Recording
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
 from registry.findings import collect_findings
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference.chain.pose import PoseEstimator
+from zoo.inference.crops.cropping import Cropping
+from zoo.inference.crops.stored import store_crops
 from zoo.inference.predict import predict, predict_recordings, predict_to_files
-from zoo.recordings.cropping import crop_recording
 
 NUM_FRAMES = 24
 # a camera that drops frame 5, and halves its rate of 20 per second after frame 12
@@ -63,6 +65,11 @@ def write_folder(folder, frames):
     return folder
 
 
+def crop_recording(video, folder):
+    with store_crops(Cropping(None, None, None, 2.0, 32, 32, "cpu"), Recording(video), folder):
+        pass
+
+
 @pytest.mark.parametrize("is_earlier_release", [False, True])
 def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_earlier_release):
     plain, video = encode(tmp_path / "plain.mp4", 20, "-vf", "crop=160:64:0:0"), tmp_path / "a.mp4"
@@ -71,7 +78,7 @@ def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_ea
     with monkeypatch.context() as patch:
         if is_earlier_release:
             patch.setattr(Orientation, "of", Orientation.of_quarter_turns)
-        crop_recording(video, tmp_path / "set", 32, None)
+        crop_recording(video, tmp_path / "set")
     store, shown = FrameStore(tmp_path / "set"), make_frames()[:, :64, ::-1].astype(int)
     expected = shown[:, ::-1] if is_earlier_release else shown
     original = store.source_frame(0, 5)[..., 0]
@@ -81,7 +88,7 @@ def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_ea
     if is_earlier_release:
         with contextlib.closing(sqlite3.connect(tmp_path / "set/frames.sqlite")) as database:
             database.executescript("DELETE FROM about WHERE key = 'release'")
-    crop_recording(video, tmp_path / "set", 32, None)  # `predict --crop` crops it anew
+    crop_recording(video, tmp_path / "set")  # `predict --crop` crops it anew
     assert np.abs(FrameStore(tmp_path / "set").open_video(0).read(5)[..., 0] - shown[5]).mean() < 1
 
 
@@ -217,7 +224,7 @@ def test_crops_follow_the_content_of_a_recording(tmp_path, capsys):
 
     def is_cropped_again(file_time):
         os.utime(video, (file_time, file_time))
-        crop_recording(video, crops, 32, None)
+        crop_recording(video, crops)
         return "cropped again" in capsys.readouterr().err
 
     assert not is_cropped_again(1)
@@ -251,12 +258,12 @@ def test_what_a_folder_of_videos_holds_besides_is_named(model, tmp_path, capsys)
     assert "notes.txt" in capsys.readouterr().err
 
 
-def test_a_skipped_file_is_named_again_when_the_crops_are_reused(tmp_path, capsys):
+def test_a_skipped_file_is_named_again_when_the_crops_are_reused(model, tmp_path, capsys):
     (tmp_path / "week").mkdir()
     encode(tmp_path / "week/a.mp4", 20)
     (tmp_path / "week/b.seq").write_text("unknown")
     for _ in range(2):
-        crop_recording(tmp_path / "week", tmp_path / "set", 16, None)
+        list(predict_to_files(model, [tmp_path / "week"], tmp_path / "out", finder="motion"))
         assert capsys.readouterr().err.count("b.seq") == 1
 
 

@@ -12,23 +12,22 @@ from typing import Any
 
 import cv2
 import numpy as np
-import torch
 
+from components.data.media.frame_iterators import iter_images
+from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image, overlaps_image, source_window
 from components.data.media.video import VideoReader
-from components.data.sources.find_clips import Clip
+from components.data.sources.find_clips import name_frames
 from components.data.store.encode import encode_crop, iter_clip_images, round_box
 from components.data.store.subject_tables import encode_subject
-from components.readers.video import Video
-from registry.image_size import ImageSize, as_pair
-from registry.io.folders import LeftOut
+from registry.image_size import as_pair
 from registry.raw import RawClip
 from registry.runtime.device import use_device
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
-from zoo.recordings.cropping import NOTHING_CROPPED
-from zoo.recordings.in_memory import ImageList
-from zoo.recordings.prepared import PreparedRecording
+from zoo.inference.crops.cropping import NOTHING_CROPPED, Cropping
+from zoo.inference.crops.prepared import PreparedRecording
+from zoo.inference.crops.protocol import Crops
 
 Size = tuple[int, int]  # width and height
 
@@ -39,25 +38,16 @@ class StreamedCrops:
     As a prepared set does, it leaves out the frames that cannot be read or lie beside their box.
 
     Args:
-        reader: the one that has searched the recording.
+        cropping: how they are cut.
         recording: where its frames are.
-        clips: what the reader has found in it.
-        size: side at which a crop is compressed.
-        image_size: the model's, to which it is then stretched.
+        clips: what its finder has found in it.
     """
 
-    def __init__(
-        self,
-        reader: Video,
-        recording: Clip,
-        clips: Sequence[RawClip],
-        size: int,
-        image_size: ImageSize,
-    ) -> None:
-        self.root, self.crop_scale = recording.source, reader.crop_scale
-        regions = reader.regions and reader.regions.to_dict()
-        self.about: dict[str, Any] = {"reader": "video", "options": {"regions": regions}}
-        self._video, self._size, self._image_size = recording.reader, size, image_size
+    def __init__(self, cropping: Cropping, recording: Recording, clips: Sequence[RawClip]) -> None:
+        self.root, self.crop_scale = recording.path, cropping.scale
+        self.about: dict[str, Any] = {"reader": "video", "options": cropping.describe(recording)}
+        self._video = recording.reader
+        self._size, self._image_size = cropping.size, cropping.image_size
         self._sizes = _measure_frames(recording)
         kept = ((clip, self._list_croppable(clip)) for clip in clips)
         self._clips = [(clip, indices) for clip, indices in kept if len(indices)]
@@ -132,21 +122,14 @@ class StreamedCrops:
         """Return the seconds of all frames of the recording; None if it has no times."""
         return None if self._video is None else self._video.timestamps()
 
-    def list_sizes(self) -> Array:
-        """Return width and height (T, 2) of the readable images, if it is no video."""
-        assert isinstance(self._sizes, dict)
-        return np.array(list(self._sizes.values()))
 
-
-def _measure_frames(recording: Clip) -> dict[str, Size] | Size | None:
-    """Return the size of each readable image by its name, or that of a video if it has a frame."""
-    if recording.reader is not None:
-        with contextlib.suppress(OSError, ValueError, StopIteration):  # the reader's notes say why
-            return recording.size(0)
-        return None
-    images = zip(recording.paths, recording.iter_images(range(len(recording.paths))))
-    readable = ((path, image) for path, image in images if not isinstance(image, Exception))
-    return {path.name: image.shape[1::-1] for path, image in readable}
+def _measure_frames(recording: Recording) -> dict[str, Size] | Size | None:
+    """Return the size of each readable image by its name, or that of a video."""
+    if recording.size is not None:
+        return recording.size
+    numbers = range(recording.expected_length)
+    images = zip(name_frames(recording, numbers), iter_images(numbers, recording.read))
+    return {name: image.shape[1::-1] for name, image in images if not isinstance(image, Exception)}
 
 
 def _advance(images: Iterator[tuple[int, Any]], index: int, name: str) -> Array:
@@ -158,92 +141,50 @@ def _advance(images: Iterator[tuple[int, Any]], index: int, name: str) -> Array:
     return found
 
 
-class MemoryClip(Clip):
-    """Images that a program has given, for the reader of videos. Its paths only name the frames."""
+class CropsOfImages(PreparedRecording):
+    """The crops of one image, or of those that a program has given, with their names and sizes."""
 
-    is_on_disk = False
-
-    def __init__(self, images: ImageList) -> None:
-        names = (f"{t:06d}" for t in range(images.expected_length()))
-        super().__init__(images.path.name, [images.path / name for name in names])
-        self.images = images
-
-    def iter_images(self, frames: Sequence[int]) -> Iterator[Array]:
-        """Yield these frames (H, W, 3) uint8 RGB; one that is no image raises its error."""
-        return map(self.images.read_image, frames)
-
-
-class CroppedImageList(PreparedRecording):
-    """The crops of images that a program has given; names, sizes and number are theirs."""
-
-    def __init__(self, crops: StreamedCrops, images: ImageList) -> None:
-        super().__init__(crops, str(images.path), range(len(crops.lengths)))
-        self._images, self._sizes = images, crops.list_sizes()
+    def __init__(self, crops: Crops, whole: Recording) -> None:
+        super().__init__(crops, str(whole.path), range(len(crops.lengths)))
+        self._whole, self.images = whole, whole.images
 
     def _count_frames(self) -> int:
-        return len(self._sizes)
+        return self._whole.expected_length
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return the names of the images."""
-        return self._images.frame_names(name, num_frames)
+        return self._whole.frame_names(name, num_frames)
 
     def frame_sizes(self, num_frames: int) -> Array:
         """Return the size of each image."""
-        return self._sizes[:num_frames]
+        return np.array([self._whole.size_of(t) for t in range(num_frames)])
 
     def media(self) -> str | list[str]:
         """Return the paths of the images; "" unless all are files."""
-        return self._images.media()
+        return self._whole.media()
 
 
-def stream_recordings(
-    reader: Video,
-    size: int,
-    image_size: ImageSize,
-    device: torch.device,
-    held: contextlib.ExitStack,
-) -> Iterator[PreparedRecording]:
-    """Search the recordings of a reader one by one, and yield each as its crops.
+@contextlib.contextmanager
+def stream_crops(cropping: Cropping, recording: Recording) -> Iterator[PreparedRecording]:
+    """Search a recording, and provide its crops; within the context, its frames stay decoded.
 
-    The reader's notes, and the recordings that are left out, are written to stderr.
-
-    Args:
-        reader: from `build_reader`.
-        size, image_size: as for `StreamedCrops`.
-        device: of the finder's networks.
-        held: keeps the decoded frames of the latest recording, until the caller closes it.
+    The finder's notes are written to stderr.
 
     Raises:
-        OSError, ValueError: no recording can be cropped.
+        OSError, ValueError: the recording cannot be cropped.
     """
-    left_out, has_crops = LeftOut(ValueError), False
-    left_out.errors |= reader.left_out.errors
-    shown = set(left_out.describe())
-    reader.note_skipped_files()
-    for number, recording in enumerate(reader.recordings):
-        held.close()
-        file, cropped = str(recording.source.absolute()), None
-        with left_out.trying(file, announce=False), use_device(str(device)):
-            clips = list(held.enter_context(reader.open_clips(number)))
-            cropped = _open(StreamedCrops(reader, recording, clips, size, image_size), recording)
+    with contextlib.ExitStack() as stack:
+        with use_device(cropping.device):
+            reader = cropping.make_reader(recording)
+            clips = list(stack.enter_context(reader.open_clips(0)))
         for note in reader.notes:
-            if note not in shown:
-                write_line(note)
-        reader.notes.clear()
-        if cropped is None:
-            left_out.errors.setdefault(file, OSError(NOTHING_CROPPED))
+            write_line(note)
+        crops = StreamedCrops(cropping, recording, clips)
+        if not len(crops.lengths):
+            raise OSError(NOTHING_CROPPED.format(recording.path))
+        if recording.is_single_image or not recording.is_on_disk:
+            yield CropsOfImages(crops, recording)
         else:
-            has_crops = True
-            yield cropped
-    if not has_crops:
-        left_out.raise_first()
-    for line in left_out.describe():
-        write_line(line)
-
-
-def _open(crops: StreamedCrops, recording: Clip) -> PreparedRecording | None:
-    if not len(crops.lengths):
-        return None
-    if isinstance(recording, MemoryClip):
-        return CroppedImageList(crops, recording.images)
-    return PreparedRecording(crops, str(recording.source.absolute()), range(len(crops.lengths)))
+            yield PreparedRecording(
+                crops, str(recording.path.absolute()), range(len(crops.lengths))
+            )

@@ -1,9 +1,9 @@
-"""Images that a program gives to ``zoo.predict``: arrays, tensors, PIL images, or lists of them."""
+"""Images that a program gives: arrays, tensors, PIL images, or lists of them."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -11,32 +11,26 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 from PIL import Image, ImageOps
-from torch import Tensor
 
-from components.data.formats.frame_names import FrameNames
-from components.data.formats.regions import Regions
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
-from components.data.media.files import is_heif, is_image
-from components.data.media.images import read_frame
-from components.data.media.transparency import blend, read_on, to_rgba
-from registry.data.loader import evenly_spaced
-from registry.runtime.progress import track_progress
+from components.data.media.files import check_exists, is_single_image
+from components.data.media.images import Pixels, read_frame
+from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from registry.type_aliases import Array
-from zoo.models.preprocess import RANGE_TOLERANCE
-from zoo.recordings.frame import Frame
-from zoo.recordings.part import check_not_empty, limit
-from zoo.recordings.recording import Recording, check_exists, complete_sizes
 
-NAME = "images"  # of such a recording, in messages and in the names of its frames
 CHANNELS = (1, 3, 4)  # gray, RGB and RGBA
 ACCEPTED = "a path, a NumPy array, a tensor, a PIL image, or a list of images"
+RANGE_TOLERANCE = 0.1  # how far floats may exceed [0, 1]: decoders and resizing overshoot
 
 
-class ImageList(Recording):
+class ImageStack:
     """Images in a given order. Each is converted when it is read, so a memory map stays on disk.
 
     Args:
         source: as for :func:`zoo.predict`, except for a single path.
+
+    Attributes:
+        files: the path of each image, if all were given so; otherwise none.
 
     Raises:
         TypeError: it holds something that is no image.
@@ -44,62 +38,34 @@ class ImageList(Recording):
         FileNotFoundError: a path does not exist.
     """
 
-    is_images = True
-
     def __init__(self, source: Any) -> None:
-        self.path, self._items = Path(NAME), _list_images(source)
+        self._items = _list_images(source)
         if not len(self._items):
             raise ValueError("there are no images. Give at least one.")
-        if isinstance(self._items, list) and all(map(is_path, self._items)):
-            self.images = [Path(item) for item in self._items]
-        self._sizes = np.zeros((len(self._items), 2), int)
+        are_files = isinstance(self._items, list) and all(map(is_path, self._items))
+        self.files = list(map(Path, self._items)) if are_files else []
 
-    @property
-    def is_single_image(self) -> bool:
-        """Whether it is one image."""
-        return len(self._items) == 1
+    def __len__(self) -> int:
+        return len(self._items)
 
-    def restrict(self, regions: Regions | None, part: range | None) -> None:
-        """Limit it; the numbers of a part are indices of the list."""
-        check_not_empty(part, len(self._items), NAME)
-        super().restrict(regions, part)
-        length = self._indices[-1] + 1
-        self.images, self._sizes = self.images[:length], self._sizes[:length]
-
-    @property
-    def _indices(self) -> range:
-        return limit(self.part, len(self._items))
-
-    def expected_length(self) -> int:
-        """Return the number of images."""
-        return len(self._indices)
-
-    def is_numbered(self) -> bool:
-        """Return whether the order may be that of time; of files, only their names tell."""
-        return super().is_numbered() if self.images else not self.is_single_image
-
-    def read_image(self, t: int) -> NDArray[np.uint8]:
-        """Return an image as (H, W, 3) RGB.
+    def read(self, t: int, background: Colour | None = None) -> Pixels:
+        """Return an image as (H, W, 3) RGB, with a colour behind its transparent pixels.
 
         Raises:
             ValueError: its shape or its values are not those of an image.
             OSError: its file cannot be read.
         """
         if is_path(item := self._items[t]):
-            return read_on(item, self.background, read_frame)
-        if (
-            self.background
-            and isinstance(item, Image.Image)
-            and (rgba := to_rgba(item)) is not None
-        ):
-            return blend(rgba, self.background)
+            return read_on(item, background, read_frame)
+        if background and isinstance(item, Image.Image) and (rgba := to_rgba(item)) is not None:
+            return blend(rgba, background)
         image, alpha = np.split(_to_array(item, t), [3], axis=-1)
         if image.dtype.kind == "f":
             image = _scale_floats(image, t)
         elif image.dtype != np.uint8:
             image = to_uint8(image, self._white_level)
-        if self.background and alpha.size:
-            return blend(np.dstack((image, _scale_alpha(alpha))), self.background)
+        if background and alpha.size:
+            return blend(np.dstack((image, _scale_alpha(alpha))), background)
         # a copy, since a view may be read-only or have strides that OpenCV refuses
         return np.array(np.broadcast_to(image, (*image.shape[:2], 3)), order="C")
 
@@ -110,36 +76,9 @@ class ImageList(Recording):
         arrays = (_to_array(item, t)[..., :3] for t, item in items if not is_path(item))
         return estimate_white_level(image for image in arrays if image.dtype.kind != "f")
 
-    def sample(self, count: int) -> list[Frame]:
-        """Return up to ``count`` images from all over the list."""
-        indices = self._indices
-        return [Frame(self.read_image(indices[i])) for i in evenly_spaced(len(indices), count)]
 
-    def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
-        """Yield the images at their own sizes; none is left out, so that each keeps its index."""
-        indices = self._indices[start:]
-        for t in indices if self.is_single_image else track_progress(indices, len(indices), NAME):
-            image = self.read_image(t)
-            self._sizes[t] = image.shape[1], image.shape[0]
-            if self.regions is not None:
-                self.regions.check_size(self._sizes[t].tolist(), f"image {t}")
-            yield Frame(image)
-
-    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
-        """Return the names of the files, or their paths if names repeat; else numbers."""
-        if not self.images:
-            return FrameNames(NAME, num_frames)
-        images = self.images[:num_frames]
-        names = [image.name for image in images]
-        return names if len(set(names)) == len(names) else [i.as_posix() for i in images]
-
-    def frame_sizes(self, num_frames: int) -> Array:
-        """Return the size of each image."""
-        return complete_sizes(self._sizes)
-
-    def media(self) -> str | list[str]:
-        """Return the absolute paths of the images; "" unless all are files."""
-        return super().media() if self.images else ""
+def _is_tensor(image: Any) -> bool:
+    return hasattr(image, "detach")  # `prepare` reads recordings without importing torch
 
 
 def is_path(source: Any) -> bool:
@@ -154,9 +93,9 @@ def _list_images(source: Any) -> Any:
     if hasattr(source, "shape") and getattr(source, "dtype", None) != np.dtype(object):
         shape = tuple(source.shape)
         is_one = len(shape) == 2 or (len(shape) == 3 and {shape[0], shape[2]} & set(CHANNELS))
-        if len(shape) == 3 and not isinstance(source, Tensor) and shape[2] not in CHANNELS:
+        if len(shape) == 3 and not _is_tensor(source) and shape[2] not in CHANNELS:
             is_one = len(source) == 3  # which is then refused, as it may as well be gray frames
-        if len(shape) == 3 and isinstance(source, Tensor) and shape[0] == 4:
+        if len(shape) == 3 and _is_tensor(source) and shape[0] == 4:
             is_one = shape[2] in CHANNELS  # four gray frames are likelier than RGBA
         if is_one or len(shape) in (3, 4):
             return [source] if is_one else source
@@ -170,7 +109,7 @@ def _list_images(source: Any) -> Any:
     for t, item in enumerate(items):
         if is_path(item):
             check_exists(path := Path(item))
-            if path.is_dir() or not (is_image(path) or is_heif(path)):
+            if not is_single_image(path):
                 raise ValueError(
                     f"a list holds the frames of one recording, but '{path}' is no image. For "
                     "several recordings, use zoo.predict_recordings, which yields their tracks."
@@ -193,7 +132,7 @@ def _to_array(image: Any, t: int) -> Array:
         image = ImageOps.exif_transpose(image)
         is_deep = image.mode.startswith(("I", "F"))  # converting would clip it to 8 bits
         image = image if is_deep else image.convert("RGB")
-    elif isinstance(image, Tensor):
+    elif _is_tensor(image):
         image = image.detach().cpu()
         if image.ndim == 3 and len(image) in CHANNELS and image.shape[2] != 3:
             image = image.movedim(0, -1)

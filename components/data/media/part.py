@@ -1,4 +1,4 @@
-"""The part of a recording that is predicted: from a frame, to a frame, and every n-th."""
+"""The part of a recording that is read: from a frame, to a frame, and every n-th."""
 
 from __future__ import annotations
 

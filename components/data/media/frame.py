@@ -7,7 +7,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from registry.type_aliases import Array as Array
+from registry.type_aliases import Array
 
 
 class Frame(NamedTuple):

@@ -23,7 +23,6 @@ from registry.findings import collect_findings
 from registry.subjects import Mask, Subjects, SubjectTrack
 from tests.support.zoo_packages import loadable_package
 from zoo.inference.predict import predict_to_files
-from zoo.recordings.cropping import crop_recording
 
 FPS, LENGTH = 20, 20
 PATH = np.linspace(20, 140, LENGTH)
@@ -279,7 +278,7 @@ def test_overlays_among_images_are_no_frames_but_can_be_named(package, model):
     list(predict_to_files(package, [folder / "1.png"], folder))
     list(predict_to_files(package, [folder], folder / "out"))
     assert list(zoo.predict(model, folder).frames) == ["0.png", "1.png", "2.png"]
-    assert [len(clip.paths) for clip in find_clips(folder)] == [3]
+    assert [len(clip.images) for clip in find_clips(folder)] == [3]
     assert len(zoo.predict(model, folder / "1_landmarks.png").xy) == 1
     assert [clip.name for clip in find_clips(folder / "out")] == ["frames_landmarks"]
 
@@ -295,24 +294,13 @@ def count_searches(monkeypatch):
     return searched
 
 
-def describe_set(folder):
-    store = FrameStore(folder)
-    return {
-        name: [(store.checksum(clip, t), store.subject_png(clip, t)) for t in range(length)]
-        for clip, (name, length) in enumerate(zip(store.names(), store.lengths))
-    }
-
-
 @pytest.mark.slow
-def test_only_new_and_changed_recordings_of_a_folder_are_cropped_again(monkeypatch):
+def test_only_new_and_changed_recordings_of_a_folder_are_cropped_again(package, monkeypatch):
     searched = count_searches(monkeypatch)
 
-    def crop(size=32):
-        shutil.rmtree("fresh", ignore_errors=True)
-        crop_recording(Path("day"), Path("fresh"), size, None, finder="motion")
+    def crop():
         searched.clear()
-        assert not crop_recording(Path("day"), Path("set"), size, None, finder="motion")
-        assert describe_set("set") == describe_set("fresh")
+        list(predict_to_files(package, ["day"], "out", finder="motion", video=False))
         return searched
 
     save("day/b.mp4", walk(PATH))
@@ -322,12 +310,8 @@ def test_only_new_and_changed_recordings_of_a_folder_are_cropped_again(monkeypat
     assert crop() == ["a.mp4"]
     save("day/b.mp4", walk(PATH, y=70))
     assert crop() == ["b.mp4"]
-    save("day/a.mov", walk(PATH))  # both now have their suffix in their names
-    assert crop() == ["a.mov", "a.mp4"]
     shutil.rmtree("day/c")
     assert crop() == []
-    save("day/d.mp4", walk(PATH))
-    assert len(crop(size=48)) == 4
 
 
 def test_results_keep_the_order_of_a_folder_that_has_grown(package):

@@ -12,8 +12,11 @@ import numpy as np
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions, parse_regions
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
+from components.data.media.frame import Frame
 from components.data.media.frame_iterators import list_images
 from components.data.media.images import image_size
+from components.data.media.part import check_not_empty, limit
+from components.data.media.recording import Recording
 from components.data.media.resize import fit_affine
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store.reader import STORE_FILE, FrameStore
@@ -25,10 +28,7 @@ from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
-from zoo.recordings.crops import Crops
-from zoo.recordings.frame import Frame
-from zoo.recordings.part import check_not_empty, limit
-from zoo.recordings.recording import Recording, video_size
+from zoo.inference.crops.protocol import Crops
 
 
 class PreparedRecording(Recording):
@@ -39,20 +39,29 @@ class PreparedRecording(Recording):
     those in which the finder has lost the subject of a clip.
 
     A set that was prepared with regions has these, and each clip belongs to one of them.
+
+    Attributes:
+        needs_subject: whether a clip of whole frames, in which the finder has seen no subject,
+            counts as lost. That is so for a model that has learned from crops.
     """
 
     is_prepared = True
+    needs_subject = False
 
     def __init__(self, store: Crops, file: str, clips: Sequence[int]) -> None:
-        self.store, self.path, self.clips = store, Path(file), clips
+        super().__init__(Path(file), [])
+        self.store, self.clips = store, clips
+        findings = list(map(store.finding, clips))
+        self.doubts = list(dict.fromkeys(filter(None, (each.get("doubt") for each in findings))))
+        self._num_left_out = max(each.get("unreadable", 0) for each in findings)
         if self.path.is_file() and is_video(self.path):
             self.reader = store.open_video(clips[0])
         self._times: Array | None = None
-        self._indices: Array | None = None
+        self._positions: Array | None = None  # in the recording, of the frames of the time axis
         self._file_names: list[str] = []  # empty if frames are numbered, as those of a video
         self._rows: dict[int, Array] = {}  # by clip, the positions of its frames on the time axis
         self._length = 0  # of the time axis, once it is made
-        self._cuts: list[PossibleIdSwitch] = []
+        self.doubtful: list[PossibleIdSwitch] = []
         self._lost: dict[tuple[int, range | None], Array] = {}  # by clip and part
         if stored := store.about.get("options", {}).get("regions"):
             self.regions = parse_regions(stored)
@@ -87,12 +96,17 @@ class PreparedRecording(Recording):
     @property
     def may_be_photographs(self) -> bool:
         """Whether the set was prepared from images, and not from a recording."""
-        return self.store.about["reader"] == "images" and not self.is_from_video()
+        return self.store.about["reader"] == "images" and not self.is_from_video
 
     @property
-    def data_file(self) -> Path:
+    def files(self) -> Sequence[Path]:
         """The database of the set."""
-        return self.store.root / STORE_FILE
+        return [self.store.root / STORE_FILE]
+
+    @property
+    def num_unreadable(self) -> int:
+        """How many frames could not be read when the recording was cropped."""
+        return self._num_left_out
 
     @cached_property
     def is_replaced(self) -> bool:
@@ -107,11 +121,7 @@ class PreparedRecording(Recording):
         write_line(Finding("replaced_recording", message, name=self.path, root=self.store.root))
         return True
 
-    def frames_to_check(self) -> set[int]:
-        """Return no frames, since a set is often the training data itself."""
-        return set()
-
-    def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
+    def iter_frames(self, clip: int = 0, start: int = 0) -> Iterator[Frame]:
         """Yield the crops, each with its place in the recording."""
         indices = self._chosen(clip)[start:].tolist()
         crops = zip(indices, self.store.iter_images(clip, indices))
@@ -124,18 +134,15 @@ class PreparedRecording(Recording):
         Rough masks miss a subject that rests, and the user may give masks for some frames only.
         """
         finding = self.store.finding(clip)
+        if finding.get("no_subject") and self.needs_subject:
+            return np.arange(len(self._chosen(clip)))
         is_sparse = finding.get("sparse_masks", finding.get("finder") == FILE_FINDER)
         if is_sparse or finding.get("rough_masks", True):
-            return super().find_lost_frames(clip)
+            return np.zeros(0, int)
         if (key := (clip, self.part)) not in self._lost:  # streamed masks are encoded for this
             is_lost = [self.store.subject_png(clip, t) is None for t in self._chosen(clip).tolist()]
             self._lost[key] = np.flatnonzero(is_lost)
         return self._lost[key]
-
-    def list_doubts(self) -> list[str]:
-        """Return the finder's doubts about its clips."""
-        doubts = (self.store.finding(clip).get("doubt") for clip in self.clips)
-        return list(dict.fromkeys(filter(None, doubts)))
 
     def sample_crops(self, count: int) -> list[Frame]:
         """Return up to ``count`` of the crops, from all over its first clip."""
@@ -144,20 +151,22 @@ class PreparedRecording(Recording):
         chosen = indices[evenly_spaced(len(indices), count)]
         return [Frame(image) for image in self.store.iter_images(clip, chosen.tolist())]
 
+    @property
     def expected_length(self) -> int:
-        """Return the number of crops."""
+        """The number of crops."""
         return sum(len(self._chosen(clip)) for clip in self.clips)
 
+    @property
     def is_from_video(self) -> bool:
-        """Return whether the set was made of a video, which may be gone."""
+        """Whether the set was made of a video, which may be gone."""
         if self.path.suffix.lower() in VIDEO_SUFFIXES and not self.path.is_dir():
             return True
-        return super().is_from_video() or self.store.recording_timestamps(self.clips[0]) is not None
+        return self.reader is not None or self.store.recording_timestamps(self.clips[0]) is not None
 
-    def merge_clips(self, points: Sequence[Array]) -> Array:
+    def merge_clips(self, values: Sequence[Array]) -> Array:
         """Assign the clips to individuals; NaN where an individual is absent."""
-        by_clip, shape = dict(zip(self.clips, points)), (self._index(), *points[0].shape[2:])
-        self._cuts = []
+        by_clip, shape = dict(zip(self.clips, values)), (self._index(), *values[0].shape[2:])
+        self.doubtful = []
         if self.regions is None:
             return self._merge(by_clip, shape)
         columns: list[Array] = []
@@ -174,10 +183,6 @@ class PreparedRecording(Recording):
             pairs = np.stack(np.broadcast_arrays(clip, self._chosen(clip)), axis=-1)
             places.append(pairs[:, None])
         return np.nan_to_num(self.merge_clips(places), nan=-1).astype(np.int32)
-
-    def cuts(self) -> list[PossibleIdSwitch]:
-        """Return where a clip continues an individual, and where its finder becomes unsure."""
-        return self._cuts
 
     def _merge(
         self,
@@ -207,13 +212,13 @@ class PreparedRecording(Recording):
             merged[rows[self.find_lost_frames(clip)], individual] = np.nan
             if count != 1 and individual in begun:
                 cut = PossibleIdSwitch(spans[clip][0], (first + individual,), "another clip")
-                self._cuts.append(cut)
+                self.doubtful.append(cut)
             begun.add(individual)
             for start, stop in self.store.finding(clip).get("unsure", ()):
                 frames = self._rows[clip][start:stop].tolist()
                 if frames and frames[0] < shape[0]:
                     reason = describe_stretch(frames[-1])
-                    self._cuts.append(PossibleIdSwitch(frames[0], (first + individual,), reason))
+                    self.doubtful.append(PossibleIdSwitch(frames[0], (first + individual,), reason))
         return merged
 
     def _region_name(self, clip: int) -> str | None:
@@ -241,7 +246,7 @@ class PreparedRecording(Recording):
                 return np.array([image_size(image) for image in self.images])
         size = self.store.recording_size(self.clips[0])
         if is_present and size is None and self.reader is not None:
-            size = video_size(self.reader)
+            size = next(iter(self.reader)).shape[1::-1]
         return None if size is None else np.broadcast_to(size, (num_frames, 2))
 
     def timestamps(self) -> Array | None:
@@ -250,7 +255,7 @@ class PreparedRecording(Recording):
 
     def frame_indices(self, num_frames: int) -> Array | None:
         """Return the positions, which have gaps if the set holds only some images of a folder."""
-        return self._indices
+        return self._positions
 
     def _stored_names(self, clip: int) -> Iterator[str]:
         return (self.store.frame_name(clip, t) for t in range(self.store.lengths[clip]))
@@ -271,7 +276,7 @@ class PreparedRecording(Recording):
             self._times, num_frames = times, len(times)
         else:
             num_frames = max(num_frames, self._count_frames())
-        self._indices = np.arange(num_frames)
+        self._positions = np.arange(num_frames)
         return num_frames
 
     def _count_frames(self) -> int:
@@ -292,9 +297,9 @@ class PreparedRecording(Recording):
             self._rows[clip] = np.array([row_by_name[name] for name in self._stored_names(clip)])
         index_by_name = {name: index for index, name in enumerate(on_disk)}
         if names <= index_by_name.keys():
-            self._indices = np.array([index_by_name[name] for name in self._file_names])
+            self._positions = np.array([index_by_name[name] for name in self._file_names])
         elif len(self.clips) == 1:  # between several clips, an unknown number of frames is missing
-            self._indices = np.arange(len(names))
+            self._positions = np.arange(len(names))
         return len(names)
 
 
