@@ -401,7 +401,7 @@ class Video:
             count = counts[frame, individual]
             name = individual if individual and count == 1 else f"{individual}/{count}".lstrip("/")
             groups[name][frame] = row
-        if groups:
+        if groups and self.autocrop:
             self.notes.append(
                 f"{clip.name}: {len(instances)} labelled instances have no crop to themselves, and "
                 f"are in the clips {clip.name}/instances/*."

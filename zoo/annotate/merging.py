@@ -26,7 +26,7 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
     Shapes:
         three of (N, J, 2), as in `page_points` and each with its own N -> (N, J, 2)
     """
-    if base.shape == saved.shape and _is_same(base, saved).all():
+    if base.shape == saved.shape and is_same(base, saved).all():
         return edited
     is_single = is_single and max(map(len, (base, edited, saved))) <= 1
     edited_of, saved_of = (_pair(base, other, is_single) for other in (edited, saved))
@@ -34,11 +34,11 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
     for index, before in enumerate(base):
         after = edited[edited_of[index]] if index in edited_of else None
         if index not in saved_of:
-            added += [after] if after is not None and not _is_same(before, after).all() else []
+            added += [after] if after is not None and not is_same(before, after).all() else []
         elif after is not None:
-            is_changed = ~_is_same(before, after)
+            is_changed = ~is_same(before, after)
             merged[saved_of[index], is_changed] = after[is_changed]
-        elif _is_same(before, saved[saved_of[index]]).all():
+        elif is_same(before, saved[saved_of[index]]).all():
             merged[saved_of[index]] = np.nan
     new = np.delete(edited, list(edited_of.values()), axis=0)
     new_elsewhere = np.setdiff1d(range(len(saved)), list(saved_of.values())).astype(int)
@@ -54,7 +54,7 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
     return result
 
 
-def _is_same(first: Array, second: Array) -> Array:
+def is_same(first: Array, second: Array) -> Array:
     """Return for each point (..., 2) whether it is in the same place or state in both."""
     is_close = np.isclose(first, second, rtol=0, atol=ROUNDING, equal_nan=True)
     return np.asarray(is_close.all(axis=-1))

@@ -151,7 +151,9 @@ function listFrames() {  // those around the shown one
     const button = document.createElement("button"), key = frameKey(c, f);
     button.textContent = state.result ? f : start + i + 1;
     button.title = `${state.clips[c].name}, frame ${f}`;
-    button.className = unfinished.has(key) ? "unfinished" : isDone([c, f]) ? "labelled" : "";
+    button.className = unfinished.has(key) ? "unfinished" : !isDone([c, f]) ? "" :
+      state.result && !labelled.has(key) ? "seen" : "labelled";
+    if (button.className) button.title += `, ${state.result && labelled.has(key) ? "corrected" : button.className}`;
     if (button.classList.toggle("empty", empty.has(key))) button.title += ", marked as empty";
     button.setAttribute("aria-current", start + i === current);
     button.onclick = () => goToFrame(c, f, true);

@@ -29,8 +29,8 @@ async function send(key, edit) {
   const base = known.get(key);  // with it, the server changes only what this edit has, and keeps those of others
   try {
     const answer = await request(`points/${key}`,
-      {...edit, base: base.instances, empty: edit.empty === base.empty ? null : edit.empty});
-    known.set(key, edit);
+      {...edit, base: base.instances, revision: base.revision, empty: edit.empty === base.empty ? null : edit.empty});
+    known.set(key, {...edit, revision: base.revision});
     if (answer.is_written === false) setStatus(LATER_NOTE, false, "quality");
   } catch (error) {
     if (!error.isRefused) return !(failure = error.message);

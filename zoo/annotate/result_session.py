@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import zlib
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
@@ -21,6 +22,7 @@ from components.data.media.video import (
 )
 from components.visualization.landmarks import UNSURE_SCORE
 from registry.type_aliases import Array
+from zoo.annotate.merging import is_same
 from zoo.annotate.page_points import from_page, to_page
 from zoo.annotate.serving import SerialSession, encode_jpeg
 from zoo.recordings.recording import video_size
@@ -87,7 +89,9 @@ class ResultSession(SerialSession):
             case ["points", "0", frame], {"names": names, "instances": list(instances)}:
                 if names != list(self.results.tracks.names):
                     raise ValueError("the result has other points by now. Reload the page.")
-                self._correct(self._parse_frame(frame), instances)
+                self._correct(
+                    self._parse_frame(frame), instances, body.get("base"), body.get("revision")
+                )
                 return {"is_written": self._writes_at_once}
             case ["swap"], [int(first), int(second), int(frame)]:
                 self._swap((first, second, frame), [*self.swaps, (first, second, frame)])
@@ -99,15 +103,23 @@ class ResultSession(SerialSession):
                 return self._get_state()
         raise LookupError(path)
 
-    def _correct(self, t: int, instances: list[Any]) -> None:
+    def _correct(self, t: int, instances: list[Any], base: Any, revision: int | None) -> None:
+        """Save the points that an edit has changed since ``base``, and keep those of other tabs."""
         tracks = self.results.tracks
         if len(instances) != tracks.xy.shape[1]:
             raise ValueError(
                 "the result has another number of individuals by now. Reload the page."
             )
-        self.results.correct(
-            t, (from_page(instances, len(tracks.names)) + 1) / 2 * self._size(t) - 0.5
-        )
+        if revision not in (None, self._get_revision(t)):
+            raise ValueError(
+                "this frame was swapped or predicted again meanwhile. Correct it anew."
+            )
+        edited = from_page(instances, len(tracks.names))
+        points = (edited + 1) / 2 * self._size(t) - 0.5
+        if base is not None:
+            is_kept = is_same(from_page(base, len(tracks.names)), edited)
+            points[is_kept] = self._get_decided(t)[is_kept]
+        self.results.correct(t, points)
         if self._writes_at_once:
             start = time.process_time()
             self.results.write_corrected()
@@ -137,7 +149,8 @@ class ResultSession(SerialSession):
     @property
     def corrected(self) -> list[int]:
         """The corrected frames."""
-        return list(locate(self.results.corrections, self.results.tracks))
+        frames = locate(self.results.corrections, self.results.tracks)
+        return [t for t in frames if not np.isnan(self._get_decided(t)).all()]
 
     @property
     def unfinished(self) -> list[int]:
@@ -193,6 +206,15 @@ class ResultSession(SerialSession):
                 points[k] = own.get(name, np.nan) or np.inf
         return decided
 
+    def _get_revision(self, t: int) -> int:
+        """Return a number that changes with a frame's predictions, but not with its corrections."""
+        tracks = self.results.tracks
+        frame, xy = self.results.corrections.get(frame_key(tracks, t)), tracks.xy[t].copy()
+        for n, k in np.argwhere(~np.isnan(self._get_decided(t)[..., 0])):
+            assert frame is not None
+            xy[n, k] = frame.poses[n].predicted.get(tracks.names[k], [np.nan] * 2)[:2]
+        return zlib.crc32(np.nan_to_num(xy).tobytes())
+
     def _get_points(self, t: int) -> dict[str, Any]:
         tracks, size = self.results.tracks, self._size(t)
         first = t if tracks.may_be_unrelated else max(t - TRAIL_FRAMES, 0)
@@ -206,6 +228,7 @@ class ResultSession(SerialSession):
         return {
             **{key: to_page(2 * (xy.astype(float) + 0.5) / size - 1) for key, xy in points.items()},
             "unsure": (tracks.confidence[t] < UNSURE_SCORE).tolist(),
+            "revision": self._get_revision(t),
             "size": size,
             "recorded": [[0, 0], [1, 1]],
             "landmarks": [],

@@ -170,7 +170,8 @@ def _is_result(path: Path) -> bool:
         return not is_prepared(path) and any(path.glob(f"*{TABLE_SUFFIX}"))
     if path.name == LABELS_FILE and is_prepared(path.parent):
         raise UsageError(f"'{path}' holds the labels of a set. Give its folder, '{path.parent}'.")
-    return path.name.lower().endswith((*(end for end, _ in FORMATS.values()), *OVERLAY_SUFFIXES))
+    ends = *(end for end, _ in FORMATS.values()), *OVERLAY_SUFFIXES, "_zones.tsv", ".h5"
+    return path.name.lower().endswith(ends)
 
 
 def _serve(page: Path, handler: Any, file: Path, *, port: int, browser: bool) -> None:
@@ -258,7 +259,9 @@ def _prepare_command(results: ResultFiles) -> str | None:
     from registry.runtime import shell
 
     frames = (frame.poses.values() for frame in results.corrections.values())
-    counts = [sum(any(pose.decided.values()) for pose in poses) for poses in frames]
+    counts = [
+        sum(any(map(pose.decided.get, results.tracks.names)) for pose in poses) for poses in frames
+    ]
     if not any(counts):
         return None
     source = results.tracks.source

@@ -5,6 +5,7 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import count, takewhile
 from pathlib import Path
 
 import numpy as np
@@ -32,10 +33,20 @@ TOLERANCE_PX = 1e-3
 
 
 def read_swaps(
-    earlier: EarlierResult, keypoints: Sequence[str]
+    root: Path, name: str, keypoints: Sequence[str]
 ) -> tuple[Sequence[int], Labels | None]:
     """Return the frames at which a person has swapped a result, and the poses around them."""
-    record = earlier.record
+    record = EarlierResult.read(root, name).record
+    if record and not record.swap_frames and record.tracks.predicted_frames is not None:
+        # A part that lacks the swaps has replaced the result that has them.
+        folders = takewhile(Path.is_dir, (root / f"{name}_corrected_{n}" for n in count(1)))
+        for kept in (EarlierResult.read(folder, name).record for folder in folders):
+            if (
+                kept
+                and kept.swap_frames
+                and kept.tracks.source_digest == record.tracks.source_digest
+            ):
+                record = kept
     if record and record.swap_frames and list(record.tracks.names) == list(keypoints):
         return record.swap_frames, poses_around_swaps(record.tracks, record.swap_frames)
     return (), None
@@ -52,12 +63,12 @@ def keep_corrected_frames(root: Path, name: str, tracks: Tracks) -> Tracks:
     if outdated := find_outdated(corrections, tracks):
         folder = copy_aside(root, f"{name}_replaced", [file.name])
         corrections = {key: frame for key, frame in corrections.items() if key not in outdated}
-        write_corrections(file, corrections, tracks)
         write_line(
             f"{name}: you have corrected {format_count(len(outdated), 'frame')} of another "
             f"recording, or of one that has changed since. These corrections are kept in {folder}."
         )
-    tracks, corrections = apply_corrections(corrections, tracks)
+    tracks, corrections = apply_corrections(corrections, tracks, is_new=True)
+    write_corrections(file, corrections, tracks)
     applied = [corrections[key].poses for key in locate(corrections, tracks).values()]
     num_whole = sum(
         all(n < tracks.xy.shape[1] and {*p.decided} <= {*tracks.names} for n, p in poses.items())

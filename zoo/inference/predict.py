@@ -298,6 +298,14 @@ def predict_to_files(
         check_exists(path)
     if Path(out).exists() and not Path(out).is_dir():
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
+    if not Path(out).exists() and Path(out).suffix.lower() in (
+        ".csv",
+        ".json",
+        ".npz",
+        ".h5",
+        ".mp4",
+    ):
+        raise ValueError(f"--out '{out}' looks like a file. Give a folder for the results.")
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
@@ -412,7 +420,7 @@ def _write_results(
         check_has_masks(predictor.model, recording)
     mask_files = MaskFiles.reserve(folder, name, recording, masks, cutout)
     earlier = EarlierResult.read(folder.root, name)
-    swap_frames, proofread = read_swaps(earlier, predictor.model.keypoints["names"])
+    swap_frames, proofread = read_swaps(folder.root, name, predictor.model.keypoints["names"])
     read_corrections(folder.root / (name + CORRECTIONS_SUFFIX))  # a damaged one is named at once
     prediction = predictor.run(recording, name, resume_files, proofread)
     tracks = prediction.tracks

@@ -1,14 +1,15 @@
 """The frames of a result that a person has corrected, and their file ``NAME_corrections.json``.
 
 It is a file of its own, which outlasts the predictions that it was made on. It is in COCO's
-format, so that it also serves as labels. A pose there has three further keys: its ``individual``
-from 0, the names of its ``undecided`` points, and the points that were ``predicted``. An image has
-the ``digest`` of the file that shows it.
+format, so that it also serves as labels. A pose there has further keys: its ``individual``
+from 0, the names of its ``undecided`` points, and the points that were ``predicted``. The decided
+points of another model are ``other``. An image has the ``digest`` of the file that shows it.
 """
 
 from __future__ import annotations
 
 import json
+import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
@@ -27,6 +28,10 @@ from registry.type_aliases import Array
 from zoo.results.tracks import Tracks
 
 MIN_POSE_PX = 20.0  # a pose counts as at least this large, as one of a single point must
+NUM_NEIGHBOURS = 2  # frames on either side, which tell where an individual belongs
+SAME_POINTS = 1e-4  # in sizes of a pose
+# The cost of giving a pose to an individual is its distance, plus the first of these that applies.
+NEAR_ITS_TRACK, WHERE_IT_WAS, ABSENT, ELSEWHERE = 0, 1, 2, 3
 SAME_NUMBER_BONUS = 0.01  # in sizes of a pose; it decides where the positions do not
 
 
@@ -96,10 +101,13 @@ def find_outdated(corrections: Corrections, tracks: Tracks) -> set[str]:
     }
 
 
-def apply_corrections(corrections: Corrections, tracks: Tracks) -> tuple[Tracks, Corrections]:
+def apply_corrections(
+    corrections: Corrections, tracks: Tracks, is_new: bool = False
+) -> tuple[Tracks, Corrections]:
     """Put the decided points into tracks, each pose into the individual that is in its place.
 
-    A placed point gets the score 1. An undecided one stays as the tracks have it.
+    A placed point gets the score 1. An undecided one stays as the tracks have it. If the tracks
+    are a new prediction, as ``is_new`` says, their points become the ``predicted`` ones.
 
     Returns:
         The corrected tracks, and the corrections with the individuals' numbers in these. A pose
@@ -109,13 +117,23 @@ def apply_corrections(corrections: Corrections, tracks: Tracks) -> tuple[Tracks,
         return tracks, corrections
     corrected, renumbered = copy_points(tracks), dict(corrections)
     for t, key in frames.items():
-        poses = _assign(corrections[key].poses, tracks.xy[t], tracks.names)
+        poses = _assign(corrections[key].poses, tracks, t)
+        for n in range(tracks.xy.shape[1] * is_new):
+            decided = poses[n].decided if n in poses else {}
+            poses[n] = Pose(decided, read_points(tracks, t, n))
         renumbered[key] = replace(corrections[key], poses=poses)
         for n, pose in poses.items():
             for name, xy in pose.decided.items():
                 if n < tracks.xy.shape[1] and name in tracks.names:
                     set_point(corrected, (t, n, tracks.names.index(name)), xy and (*xy, 1.0))
     return corrected, renumbered
+
+
+def read_points(tracks: Tracks, t: int, individual: int) -> dict[str, Sequence[float]]:
+    """Return x, y and the score of each keypoint that an individual has in a frame."""
+    scores = np.nan_to_num(tracks.confidence[t, individual], nan=1)
+    points = np.column_stack((tracks.xy[t, individual], scores)).tolist()
+    return {name: point for name, point in zip(tracks.names, points) if not np.isnan(point[0])}
 
 
 def copy_points(tracks: Tracks) -> Tracks:
@@ -134,20 +152,47 @@ def set_point(tracks: Tracks, index: tuple[int, int, int], point: Sequence[float
         tracks.filled[index] = point is not None and score == 0
 
 
-def _assign(poses: Mapping[int, Pose], found: Array, names: Sequence[str]) -> dict[int, Pose]:
-    """Return the poses by the individuals (N, K, 2) that lie where they were, or were put."""
-    costs = np.ones((len(poses), len(found)))
+def _assign(poses: Mapping[int, Pose], tracks: Tracks, t: int) -> dict[int, Pose]:
+    """Return the corrected poses of a frame by the individuals that they belong to."""
+    poses, found = {n: pose for n, pose in poses.items() if pose.decided}, tracks.xy[t]
+    # In the frame itself, two animals may be exchanged, which is what the person has mended.
+    reach = 0 if tracks.may_be_unrelated else NUM_NEIGHBOURS
+    usual = _median(tracks.xy[max(t - reach, 0) : t + reach + 1], axis=0)
+    costs = np.empty((len(poses), len(found)))
     for row, (number, pose) in zip(costs, poses.items()):
-        for points in pose.predicted, pose.decided:
-            xy = np.ma.masked_invalid([(points.get(name) or [np.nan] * 2)[:2] for name in names])
-            size = np.ma.filled(np.ma.hypot(*(xy.max(axis=0) - xy.min(axis=0))), 0)
-            offsets = np.ma.masked_invalid(found) - xy
-            lengths = np.ma.hypot(offsets[..., 0], offsets[..., 1])
-            distances = np.ma.median(lengths, axis=1)  # type: ignore[no-untyped-call]
-            np.minimum(row, distances.filled(np.inf) / max(size, MIN_POSE_PX), out=row)
+        put, was = (_to_array(points, tracks.names) for points in (pose.decided, pose.predicted))
+        row[:] = np.where(np.isnan(found).all(axis=(1, 2)), ABSENT, ELSEWHERE)
+        moved = _measure_distances(was, found)
+        for kind, distances in (
+            (WHERE_IT_WAS, moved),
+            (NEAR_ITS_TRACK, _measure_distances(put, usual)),
+        ):
+            row[distances < 1] = kind + distances[distances < 1]
+        is_unchanged = np.fmin(moved, _measure_distances(put, found)) < SAME_POINTS
+        row[number : number + 1] *= ~is_unchanged[number : number + 1]
         row[number : number + 1] -= SAME_NUMBER_BONUS
-    columns = dict(zip(*(each.tolist() for each in match(costs))))
+        if tracks.regions is not None and not np.isnan(put).all():
+            regions = map(tracks.regions.region_of, range(len(found)))
+            row[[not each.contains(put).any() for each in regions] & ~is_unchanged] = np.inf
+    columns = dict(zip(*(each.tolist() for each in match(costs + SAME_NUMBER_BONUS))))
     return {columns.get(i, len(found) + i): pose for i, pose in enumerate(poses.values())}
+
+
+def _to_array(points: Mapping[str, Sequence[float] | None], names: Sequence[str]) -> Array:
+    return np.array([(points.get(name) or [np.nan] * 2)[:2] for name in names])
+
+
+def _measure_distances(pose: Array, others: Array) -> Array:
+    """Return how far (N,) poses (N, K, 2) are from one (K, 2), in its sizes; NaN if unknown."""
+    size = np.hypot(*(np.fmax.reduce(pose) - np.fmin.reduce(pose)))
+    distances = _median(np.linalg.norm(others - pose, axis=-1), axis=1)
+    return np.asarray(distances / np.fmax(size, MIN_POSE_PX))
+
+
+def _median(values: Array, axis: int) -> Array:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", RuntimeWarning)  # of what is absent throughout
+        return np.asarray(np.nanmedian(values, axis=axis))
 
 
 def read_corrections(file: Path) -> Corrections:
@@ -169,7 +214,9 @@ def read_corrections(file: Path) -> Corrections:
                 for name, (x, y, flag) in zip(names, points)
                 if name not in entry["undecided"]
             }
-            poses[entry["image_id"]][entry["individual"]] = Pose(decided, entry["predicted"])
+            poses[entry["image_id"]][entry["individual"]] = Pose(
+                decided | entry.get("other", {}), entry["predicted"]
+            )
         return {
             image["file_name"].rpartition("/")[2]: CorrectedFrame(
                 poses[image["id"]], image["digest"]
@@ -190,8 +237,7 @@ def write_corrections(file: Path, corrections: Corrections, tracks: Tracks) -> N
         return
     is_video = isinstance(tracks.source, str)
     recording = Path(str(tracks.source)).stem if is_video else Path(tracks.source[0]).parent.name
-    poses = (pose for frame in corrections.values() for pose in frame.poses.values())
-    names = list(dict.fromkeys([*tracks.names, *(name for p in poses for name in p.decided)]))
+    names = list(tracks.names)
     images: list[dict[str, Any]] = []
     annotations: list[dict[str, Any]] = []
     for number, (key, frame) in enumerate(sorted(corrections.items()), 1):
@@ -209,6 +255,7 @@ def write_corrections(file: Path, corrections: Corrections, tracks: Tracks) -> N
                     "individual": individual,
                     "undecided": [name for name in names if name not in pose.decided],
                     "predicted": pose.predicted,
+                    "other": {k: xy for k, xy in pose.decided.items() if k not in names},
                 }
             )
     skeleton = [[int(a) + 1, int(b) + 1] for a, b in tracks.edges]

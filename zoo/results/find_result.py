@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
+import numpy as np
+
+from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
+from components.data.formats.detect_format import read_labels
 from components.data.formats.result_formats import FORMATS
 from components.data.media.files import is_video
 from components.data.media.own_results import CORRECTIONS_SUFFIX, OVERLAY_SUFFIXES, TABLE_SUFFIX
@@ -14,9 +19,17 @@ from zoo.recordings.fingerprint import check_unchanged
 from zoo.results.output_folder import DOUBTFUL_SUFFIX, copy_aside
 from zoo.results.result_record import RECORD_SUFFIX, EarlierResult, ResultRecord
 from zoo.results.tracks import Tracks
+from zoo.results.zones import ZONES_SUFFIX
 
 FORMAT_SUFFIXES = {name: f"_landmarks{suffix}" for name, (suffix, _) in FORMATS.items()}
-OTHER_SUFFIXES = (RECORD_SUFFIX, CORRECTIONS_SUFFIX, DOUBTFUL_SUFFIX, *OVERLAY_SUFFIXES)
+OTHER_SUFFIXES = (
+    RECORD_SUFFIX,
+    CORRECTIONS_SUFFIX,
+    DOUBTFUL_SUFFIX,
+    ZONES_SUFFIX,
+    *OVERLAY_SUFFIXES,
+)
+FURTHER_INDIVIDUAL = re.compile(r"_individual\d+(?=\.nwb$)")
 
 
 def find_result(path: Path) -> tuple[Path, str]:
@@ -34,9 +47,36 @@ def find_result(path: Path) -> tuple[Path, str]:
                 f"'{path}' holds {len(others) + 1} results. Give one of them, such as '{first}'."
             )
         path = first
-    suffixes = filter(path.name.endswith, (*FORMAT_SUFFIXES.values(), *OTHER_SUFFIXES))
-    suffix = next(suffixes, "")
-    return path.parent, path.name.removesuffix(suffix) if suffix else path.name.replace(".", "_")
+    return _find_owner(path) or (path.parent, path.name.replace(".", "_"))
+
+
+def _find_owner(path: Path) -> tuple[Path, str] | None:
+    """Return the folder and the name of the result that has a file of this name, if any has."""
+    name, scorer, _ = path.name.rpartition(DEEPLABCUT_SCORER)
+    root = path.absolute().parent.parent
+    if scorer and (root / (name + TABLE_SUFFIX)).is_file():
+        return root, name
+    name = FURTHER_INDIVIDUAL.sub("", path.name)
+    suffix = next(filter(name.endswith, (*FORMAT_SUFFIXES.values(), *OTHER_SUFFIXES)), None)
+    return (path.parent, name.removesuffix(suffix)) if suffix else None
+
+
+def read_record(path: Path, recording: str | Path | None) -> ResultRecord:
+    """Return the record of the result that a path means, or make one; see `make_record`.
+
+    The result of a user's own file is moved to ``NAME_replaced_N/`` once that file has changed.
+    """
+    root, name = find_result(path)
+    origin = sha256(path) if path.is_file() and not _find_owner(path) else ""
+    if (file := root / (name + RECORD_SUFFIX)).is_file():
+        record = ResultRecord.read(file)
+        if origin in ("", record.origin):
+            return record
+        files = (file.name, name + CORRECTIONS_SUFFIX, *record.files)
+        present = [each for each in files if (root / each).is_file()]
+        folder = copy_aside(root, f"{name}_replaced", present, move=True)
+        write_line(f"{path} has changed since you corrected it. That result is kept in {folder}.")
+    return replace(make_record(path, recording), origin=origin)
 
 
 def make_record(path: Path, recording: str | Path | None) -> ResultRecord:
@@ -62,6 +102,8 @@ def make_record(path: Path, recording: str | Path | None) -> ResultRecord:
         tracks = Tracks.load(path if path in files.values() else next(iter(files.values()), path))
         for key in files.keys() & {"tidy", "coco", "npz", "slp", "nwb"}:
             tracks = _complete(tracks, Tracks.load(files[key]))
+    if (table := files.get("csv", path)).suffix == ".csv" and tracks.predicted_frames is None:
+        tracks = _with_listed_frames(tracks, table)
     if not tracks.source:
         tracks = replace(tracks, source=_list_source(tracks, recording or earlier.source, path))
     tracks = locate_recording(tracks, recording)
@@ -72,6 +114,14 @@ def make_record(path: Path, recording: str | Path | None) -> ResultRecord:
         "csv" not in files or Tracks.load(files["csv"]).sizes is not None
     )
     return ResultRecord(tracks, [*files], has_sizes, {**earlier.digests, **digests})
+
+
+def _with_listed_frames(tracks: Tracks, table: Path) -> Tracks:
+    """Mark the frames that the table of a part lacks as not predicted, rather than as empty."""
+    listed = set(read_labels(table, is_result=True).frames)
+    predicted = np.flatnonzero([name in listed for name in tracks.frames])
+    is_part = 0 < len(predicted) < len(tracks.xy) and len(set(np.diff(predicted))) <= 1
+    return replace(tracks, predicted_frames=predicted) if is_part else tracks
 
 
 def _complete(tracks: Tracks, other: Tracks) -> Tracks:

@@ -28,7 +28,7 @@ from registry.io.folders import (
     sha256,
 )
 from registry.migrations.results import FORMER_RECORD_SUFFIXES
-from registry.runtime.precision import EXACT
+from registry.runtime.precision import EXACT, LOWER_PRECISIONS
 from registry.runtime.progress import write_line
 from zoo.recordings.recording import name_of_drawn, recording_name
 from zoo.results.result_record import (
@@ -41,6 +41,9 @@ from zoo.results.tracks import Tracks, to_labels
 from zoo.results.zones import ZONES_SUFFIX, write_zone_table
 
 DOUBTFUL_SUFFIX = "_doubtful.csv"
+TABLE = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
+# an overlay or a cut-out by its note, or the file that names a precision
+MARKED = FileKind("result", (), CLIP.mark + rb"|\A(%b)\s*\Z" % "|".join(LOWER_PRECISIONS).encode())
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
 
 
@@ -59,13 +62,15 @@ def without_overlays(inputs: Sequence[Path], root: Path) -> list[Path]:
     return kept
 
 
-def copy_aside(root: Path, stem: str, files: Iterable[str]) -> Path:
+def copy_aside(root: Path, stem: str, files: Iterable[str], *, move: bool = False) -> Path:
     """Copy files of a folder, given by their paths from it, into its new subfolder ``STEM_N``."""
     folders = (root / f"{stem}_{number}" for number in count(1))
     folder = next(folder for folder in folders if not folder.exists())
     for file in files:
         with atomic_write(folder / file) as temporary:
             shutil.copy(root / file, temporary)
+        if move:
+            (root / file).unlink()
     return folder
 
 
@@ -126,22 +131,32 @@ class OutputFolder:
         return path
 
     def check_names(self, name: str) -> None:
-        """Raise ValueError if the first result of a name would replace or remove a user's file."""
-        table = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
-        has_table = is_replaceable(self.root / (name + TABLE_SUFFIX), table)
-        if has_table or EarlierResult.read(self.root, name).digests:
-            return
-        records = (
-            DOUBTFUL_SUFFIX,
-            RECORD_SUFFIX,
-            ZONES_SUFFIX,
-            PRECISION_SUFFIX,
-            *FORMER_RECORD_SUFFIXES,
-        )
-        paths = [self.root / (name + suffix) for suffix in (*DRAWN_FILE_SUFFIXES, *records)]
+        """Keep the files of a user that have the names of a result from being replaced or removed.
+
+        Beside an earlier result, which may bear no marks, they are moved to ``NAME_kept_N/``.
+
+        Raises:
+            ValueError: there is such a file, and no earlier result.
+        """
+        earlier = EarlierResult.read(self.root, name)
+        own = {*earlier.digests, *[name + RECORD_SUFFIX] * bool(earlier.record)}
+        if earlier.digests and not earlier.record:
+            own.update(name + suffix for suffix in FORMER_RECORD_SUFFIXES)
+        others = DOUBTFUL_SUFFIX, RECORD_SUFFIX, ZONES_SUFFIX, PRECISION_SUFFIX
+        suffixes = *DRAWN_FILE_SUFFIXES, *others, *FORMER_RECORD_SUFFIXES
+        paths = [self.root / (name + suffix) for suffix in suffixes]
         paths += (self.root / f"{name}_landmarks").glob("*_landmarks.png")
-        for path in filter(self._is_result, paths):  # an interrupted call may have left overlays
-            check_output(path, replace(CLIP, name="result", suffixes=(path.suffix,)))
+        foreign = [
+            path
+            for path in filter(self._is_result, paths)
+            if self._relative(path) not in own and not is_replaceable(path, MARKED)
+        ]
+        if foreign and not (own or is_replaceable(self.root / (name + TABLE_SUFFIX), TABLE)):
+            check_output(foreign[0], replace(MARKED, suffixes=(foreign[0].suffix,)))
+        if foreign:
+            folder = copy_aside(self.root, f"{name}_kept", map(self._relative, foreign), move=True)
+            more = f" and {len(foreign) - 1} more" * (len(foreign) > 1)
+            write_line(f"{foreign[0]}{more} may be yours, and is moved to {folder}.")
 
     def earlier_formats(self, name: str, earlier: EarlierResult) -> list[str]:
         """Return the formats of an earlier result that can be written again over their files."""

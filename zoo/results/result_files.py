@@ -40,7 +40,7 @@ from zoo.results.corrected_frames import (
     write_corrections,
 )
 from zoo.results.drawing import draw_tracks, marker_reference_size
-from zoo.results.find_result import FORMAT_SUFFIXES, find_result, locate_recording, make_record
+from zoo.results.find_result import FORMAT_SUFFIXES, find_result, locate_recording, read_record
 from zoo.results.output_folder import OutputFolder
 from zoo.results.png_folder import unique_stems
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
@@ -73,11 +73,8 @@ class ResultFiles:
         self.table = self.root / (self.name + TABLE_SUFFIX)
         self.corrections_file = self.root / (self.name + CORRECTIONS_SUFFIX)
         self._record_file = self.root / (self.name + RECORD_SUFFIX)
+        self._record = read_record(Path(path), recording)
         self._known_digests = self._digest_own_files()
-        if self._record_file.is_file():
-            self._record = ResultRecord.read(self._record_file)
-        else:
-            self._record = make_record(Path(path), recording)
         check_formats(self._record.formats)
         self._check_unchanged([self.table.name, *self._record.files])
         written = locate_recording(self._record.tracks, recording)
@@ -194,6 +191,7 @@ class ResultFiles:
                 replaced=replaced,
                 is_proofread=self._record.is_proofread or bool(swaps),
                 swap_frames=sorted({*self._record.swap_frames, *swaps}),
+                origin=self._record.origin,
             )
             record.write(staged_record)
             if is_changed and self._overlay.is_file():

@@ -73,6 +73,7 @@ class ResultRecord:
         replaced: the SHA-256 of the results that these replace, which an interruption may leave.
         is_proofread: whether a person has swapped individuals in these tracks.
         swap_frames: the first frame of each of these swaps, as far as they are known.
+        origin: the SHA-256 of the file that the result began as, if ``predict`` did not write it.
     """
 
     tracks: Tracks
@@ -82,6 +83,7 @@ class ResultRecord:
     replaced: Sequence[str] = ()
     is_proofread: bool = False
     swap_frames: Sequence[int] = ()
+    origin: str = ""
 
     def write(self, path: Path) -> None:
         """Write the arrays, and the rest as JSON in the array ``about``, atomically."""
@@ -92,6 +94,7 @@ class ResultRecord:
             "replaced": list(self.replaced),
             "is_proofread": self.is_proofread,
             "swap_frames": list(self.swap_frames),
+            "origin": self.origin,
         }
         with atomic_write(path) as temporary:
             write_npz(temporary, to_labels(self.tracks), about)
@@ -111,7 +114,10 @@ class ResultRecord:
             formats, size_columns, files, replaced = fields
             is_proofread = bool(about.get("is_proofread", replaced))  # only a swap replaces files
             swap_frames = [int(frame) for frame in about.get("swap_frames", ())]
-            return cls(tracks, formats, size_columns, files, replaced, is_proofread, swap_frames)
+            swaps = is_proofread, swap_frames
+            return cls(
+                tracks, formats, size_columns, files, replaced, *swaps, about.get("origin", "")
+            )
         except (BadZipFile, EOFError, KeyError, TypeError, ValueError, zlib.error) as error:
             raise ValueError(
                 f"'{path}' is damaged, or was not written by `keypoint-zoo predict`. Copy it "

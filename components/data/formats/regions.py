@@ -30,6 +30,7 @@ SHAPE_KEYS = {"rectangle": ("left", "top", "right", "bottom"), "circle": ("x", "
 SHAPES = (*SHAPE_KEYS, "polygon")
 MIN_SIDE = 8  # pixels, of the part of a region that lies in the frame
 MAX_OVERLAP = 0.1  # of the smaller of two regions; it forgives a wall that was drawn into both
+MAX_SCALE_RATIO = 1.5  # between the zones of an arena; a slanted view explains less
 MAX_REGIONS = MAX_ANIMALS = MAX_CORNERS = 1000
 MAX_COORDINATE = 10**6
 ANYWHERE = "anywhere"  # stands for the whole arena in a table of zones
@@ -281,6 +282,13 @@ def _check_zones(zones: Sequence[Region], regions: Sequence[Region]) -> None:
             raise ValueError(f"'{ANYWHERE}' stands for the whole arena. Rename that zone.")
         if repeated := [zone.name for zone in own if names.count(zone.name.casefold()) > 1]:
             raise ValueError(f"two zones of one arena are called '{repeated[0]}'. Rename one.")
+        scales = {z.name: z.width_cm / np.ptp(z.corners[:, 0]) for z in own if z.width_cm}
+        if scales and max(scales.values()) > MAX_SCALE_RATIO * min(scales.values()):
+            first, *_, last = sorted(scales, key=scales.__getitem__)
+            raise ValueError(
+                f"the widths of the zones '{first}' and '{last}' give very different scales. "
+                "Correct one width_cm, or leave it out."
+            )
     for zone in set(zones).difference(*by_arena):
         raise ValueError(
             f"the zone '{zone.name}' lies in no region, so no animal is tracked there. Move it, or "
@@ -317,12 +325,22 @@ def _parse_region(entry: Any, kind: str, number: int, frame_size: tuple[int, int
     if width_cm is not None and width_cm <= 0:
         raise ValueError(f"width_cm of {where} must exceed 0. Measure it, or leave it out.")
     region = Region(name, animals * (kind == "region"), shape, tuple(values), frame_size, width_cm)
+    if kind == "zone" and shape == "polygon" and _crosses_itself(region.corners):
+        raise ValueError(f"the outline of {where} crosses itself. List its corners in their order.")
     if min(region.mask.shape) < MIN_SIDE or region.mask.sum() < MIN_SIDE**2:
         raise ValueError(
             f"{where} covers less than {MIN_SIDE} x {MIN_SIDE} pixels of the frame of "
             f"{frame_size[0]} x {frame_size[1]}. Give its place in pixels, from the top left."
         )
     return region
+
+
+def _crosses_itself(corners: Array) -> bool:
+    """Return whether two edges of a polygon (C, 2) cross."""
+    edges, offsets = np.roll(corners, -1, axis=0) - corners, corners - corners[:, None]
+    sides = edges[:, :1] * offsets[..., 1] - edges[:, 1:] * offsets[..., 0]  # by edge and corner
+    separates = sides * np.roll(sides, -1, axis=1) < 0  # an edge's line parts the ends of another
+    return bool((separates & separates.T).any())
 
 
 def _get_fields(

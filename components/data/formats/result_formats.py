@@ -46,8 +46,14 @@ RESULT_MARK = b"|".join(
         rb'"categories": \[\{"id": 1, "name": "object", "keypoints": [^\n]*\Z',
         rb"\APK[\s\S]*doubtful\.npy",
         rb"\A(scorer,|\x89HDF[\s\S]*)(DLC_)?keypoint-zoo",
-        rb"track_occupancy",
     )
+)
+# A table to which the user has added a column of their own is no longer just a result.
+_OWN_COLUMN = (
+    rb"(time|individual|keypoint|width|height|x|y|score|filled|[^,\n]*_(x|y|score|filled))"
+)
+NO_FURTHER_COLUMN = (
+    rb'\A(?!(\xef\xbb\xbf)?file,(?:(?:[^"\n]*,)?(?!%b[,\r\n]))[^",\n]+[,\r\n])' % _OWN_COLUMN
 )
 FORMATS_WITH_TIMES = frozenset({"tidy", "npz", "nwb"})
 FORMATS_WITH_SOURCE = frozenset({"slp", "sleap-h5", "nwb"})
@@ -95,6 +101,7 @@ def check_target(path: Path, name: str, labels: Labels) -> None:
     is_bare = labels.scores is None and not labels.sizes.any()
     mark = RESULT_MARK + rb"|\A(file),[^\n]*_x," * is_bare
     suffixes = tuple(dict.fromkeys((suffix, *others, "")))
+    mark = NO_FURTHER_COLUMN + rb"[\s\S]*?(?:%b)" % mark
     check_output(path, FileKind("file of tracks", suffixes, mark), flag="path")
 
 

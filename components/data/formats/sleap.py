@@ -491,6 +491,7 @@ def write_sleap_analysis(path: Path, labels: Labels) -> None:
         "tracking_scores": np.full(present.shape, np.nan),
     }
     with h5py.File(path, "r+") as file:
+        file.attrs["written_by"] = np.bytes_("keypoint-zoo")  # tells it from SLEAP's own files
         for name, array in arrays.items():
             dims = json.loads(file[name].attrs["dims"])
             axes = [("frame", "track", "node", "xy").index(dim) for dim in dims]

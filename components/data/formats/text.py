@@ -120,8 +120,8 @@ def read_yaml(path: str | os.PathLike[str], *, is_typed: bool = False) -> Any:
             check_limit(path, depth, MAX_DEPTH, "levels of nesting")
         return yaml.load(text, _UniqueKeyLoader if is_typed else yaml.BaseLoader)
     except yaml.YAMLError as error:
-        reason = " ".join(str(error).split())
-        hint = " Use spaces in place of tabs." if "'\\t'" in reason else ""
+        reason = " ".join(str(error).replace('in "<unicode string>", ', "in ").split())
+        hint = " Use spaces in place of tabs." if "'\\t'" in reason else " Check its indentation."
         raise ValueError(f"'{path}' is not valid YAML: {reason}{hint}") from error
 
 

@@ -156,7 +156,7 @@ def test_a_slow_save_undoes_no_later_click(data):
         page.route("**/points/*/*", lambda route: held.append(route), times=1)
         for key in ("Enter", "ArrowRight", "Enter", "n"):
             page.keyboard.press(key)
-        page.evaluate("request('/state')")  # what was sent before has arrived
+        page.evaluate("request('state')")  # what was sent before has arrived
         held[0].continue_()
         page.wait_for_function(f"t !== {first[1]}")
         assert np.isfinite(session.points[first]).all()

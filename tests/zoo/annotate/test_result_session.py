@@ -23,6 +23,7 @@ from tests.support.browser import drag, locate, opened
 from zoo.annotate.result_session import ResultSession
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main, web_server
+from zoo.inference.corrections import keep_corrected_frames
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks
 
@@ -306,6 +307,86 @@ def test_any_saved_tracks_are_corrected_beside_their_file(truth, video):
     assert Path("mine.csv").read_bytes() == before
     assert Tracks.load("mine_csv_landmarks.csv").xy[5, 0, 0].tolist() == [3, 4]
     assert ResultSession("mine.csv").corrected == [5]
+
+
+def test_a_saved_file_that_was_replaced_begins_a_new_result(truth, video):
+    truth.save("mine.npz")
+    correct(ResultSession("mine.npz"), 5, [(3, 4), None], NOTHING, NOTHING)
+    replace(truth, xy=truth.xy + 1).save("mine.npz")
+    session = ResultSession("mine.npz")
+    np.testing.assert_array_equal(session.results.tracks.xy, truth.xy + 1)
+    assert Tracks.load("mine_npz_replaced_1/mine_npz_landmarks.csv").xy[5, 0, 0].tolist() == [3, 4]
+
+
+@pytest.mark.parametrize("file", ["dlc/clipDLC_keypoint-zoo_el.csv", "clip_doubtful.csv"])
+def test_any_file_of_a_result_opens_it(truth, file):
+    write_switched(truth, ["dlc"])
+    assert ResultSession(Path("out", file)).results.table.samefile(TABLE)
+
+
+def test_the_table_of_a_part_without_a_record_keeps_its_rows(truth, video):
+    part = replace(truth.individual(1), doubtful=(), predicted_frames=np.arange(21, T, 2))
+    OutputFolder(Path("out"), []).write("clip", part, [])
+    Path("out/clip_tracks.npz").unlink()
+    correct(ResultSession(TABLE, video), 23, [(3, 4), None])
+    assert len(TABLE.read_text().splitlines()) == 1 + len(range(21, T, 2))
+
+
+def test_a_tab_keeps_what_another_has_corrected_unless_that_has_swapped(truth):
+    write_switched(truth)
+    session = ResultSession(TABLE)
+    shown = session.handle_request("/points/0/80", None)
+    edit = {"names": truth.names, "base": shown["instances"], "revision": shown["revision"]}
+    edit["instances"] = [NOTHING, ["hidden", None], NOTHING]
+    correct(session, 80, [(3, 4), None], NOTHING, NOTHING)
+    session.handle_request("/points/0/80", edit)
+    np.testing.assert_array_equal(Tracks.load(TABLE).xy[80, :2, 0], [(3, 4), (np.nan, np.nan)])
+    swap(session)
+    with pytest.raises(ValueError, match="swapped or predicted again"):
+        session.handle_request("/points/0/80", edit)
+
+
+@pytest.mark.parametrize("new", ["the same", "right", "in another order"])
+def test_a_mended_exchange_stays_mended_in_a_new_prediction(truth, new):
+    still = replace(truth, xy=np.tile(truth.xy[0], (T, 1, 1, 1)), scores=None)
+    wrong = replace(still, xy=still.xy.copy())
+    wrong.xy[5] = wrong.xy[5, ::-1]
+    OutputFolder(Path("out"), []).write("clip", wrong, [])
+    correct(ResultSession(TABLE), 5, *(map(tuple, pose.tolist()) for pose in still.xy[5]))
+    order = [1, 2, 0] if new == "in another order" else [0, 1, 2]
+    xy = wrong.xy if new == "the same" else still.xy[:, order] + 1
+    kept = keep_corrected_frames(Path("out"), "clip", replace(still, xy=xy))
+    np.testing.assert_allclose(kept.xy[5], still.xy[5, order], atol=1e-3)
+
+
+def test_an_added_animal_takes_a_free_place_and_is_restored_to_the_new_prediction(truth):
+    OutputFolder(Path("out"), []).write("clip", truth, [])
+    correct(ResultSession(TABLE), 110, [(3, 4), (5, 6)], [(71, 21), None], NOTHING)
+    new = replace(truth, xy=truth.xy[:, ::-1] + 1, scores=truth.scores[:, ::-1])
+    kept = keep_corrected_frames(Path("out"), "clip", new)
+    np.testing.assert_allclose(kept.xy[110, [0, 2]], [new.xy[110, 0], [(3, 4), (5, 6)]], atol=1e-3)
+    OutputFolder(Path("out"), []).write("clip", kept, [])
+    correct(ResultSession(TABLE), 110, NOTHING, NOTHING, NOTHING)
+    np.testing.assert_allclose(Tracks.load(TABLE).xy, new.xy, atol=1e-3)
+
+
+def test_the_points_of_another_model_wait_without_becoming_labels(truth):
+    OutputFolder(Path("out"), []).write("clip", truth, [])
+    correct(ResultSession(TABLE), 5, [(3, 4), None], NOTHING, NOTHING)
+    keep_corrected_frames(Path("out"), "clip", replace(truth, names=["a", "b"]))
+    [category] = json.loads(Path("out/clip_corrections.json").read_text())["categories"]
+    assert category["keypoints"] == ["a", "b"]
+    assert keep_corrected_frames(Path("out"), "clip", truth).xy[5, 0, 0].tolist() == [3, 4]
+
+
+@pytest.mark.parametrize("format", ["csv", "tidy"])
+def test_a_table_with_a_column_of_the_user_is_not_saved_over(truth, format):
+    for _ in range(2):
+        truth.save("mine.csv", format)
+    header, rows = Path("mine.csv").read_text().split("\n", 1)
+    Path("mine.csv").write_text(f"{header},behaviour\n{rows}")
+    with pytest.raises(ValueError, match="Move it away"):
+        truth.save("mine.csv", format)
 
 
 def test_the_printed_line_makes_labels_of_the_corrected_frames_only(truth, monkeypatch, capsys):

@@ -86,6 +86,25 @@ def test_corrected_points_outlast_any_new_prediction(predict, tmp_path, capsys):
     assert Path("out/clip_replaced_1/clip_corrections.json").read_bytes() == corrections
 
 
+def test_swaps_outlast_a_part_that_lacks_them(predict):
+    write_video("clip.mp4", [draw(p[np.isfinite(p[:, 0, 0])]) for p in truth()[:12]], 25)
+    table, words = "out/clip_landmarks.csv", ("clip.mp4", "--individuals", "2", "--no-video")
+    assert predict(*words) == 0
+    ResultFiles(table).swap(0, 1, 8)
+    expected = zoo.Tracks.load(table).xy
+    assert predict(*words, "--frames", ":2") == predict(*words) == 0
+    np.testing.assert_allclose(zoo.Tracks.load(table).xy, expected, atol=1e-3)
+
+
+@pytest.mark.parametrize("end", ["tracks.npz", "zones.tsv", "doubtful.csv", "landmarks.png"])
+def test_a_file_of_the_user_beside_an_earlier_result_is_kept(predict, tmp_path, end):
+    save_photos(tmp_path / "photos", 1)
+    assert predict("photos/0.png", "--individuals", "1") == 0
+    Path(f"out/0_{end}").write_bytes(b"mine")
+    assert predict("photos/0.png", "--individuals", "1") == 0
+    assert [file.read_bytes() for file in Path("out/0_kept_1").iterdir()] == [b"mine"]
+
+
 def test_a_corrected_photo_keeps_its_points_when_its_folder_grows(predict, tmp_path):
     save_photos(tmp_path / "photos", 3)
     Path("photos/0.png").rename("later.png")

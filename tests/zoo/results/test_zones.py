@@ -96,6 +96,8 @@ def test_each_arena_has_its_own_zones_also_after_saving(tmp_path):
         ({"zones": [box("anywhere", 0, 50)]}, "stands for the whole arena"),
         ({"zones": [box("z", 0, 50, animals=2)]}, "zone 1 has the unknown key 'animals'"),
         ({"zones": [box("z", 0, 50, width_cm=0)]}, "must exceed 0"),
+        ({"zones": [box("y", 0, 50, width_cm=20), box("z", 0, 50, width_cm=200)]}, "scales"),
+        ({"zones": [{"name": "z", "polygon": [[0, 0], [50, 0], [0, 50], [50, 50]]}]}, "crosses"),
     ],
 )
 def test_a_wrong_zone_is_named(layout, message):

@@ -14,7 +14,6 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.text import read_text
-from components.data.media.own_results import CORRECTIONS_SUFFIX
 from components.data.store.reader import FrameStore
 from registry.io.atomic import write_json
 from zoo.fewshot.labels.empty_frames import find_frames
@@ -81,9 +80,10 @@ def find_undecided_names(data: FrameStore, labels: str | Path | None = None) -> 
 
 def read_listed_undecided(data: FrameStore, labels: str | Path) -> Undecided:
     """Return the undecided points of a set's labels, if their file holds a result's corrections."""
-    if not str(labels).endswith(CORRECTIONS_SUFFIX):
+    is_json = Path(labels).suffix.lower() == ".json" and Path(labels).is_file()
+    if not is_json or '"undecided": [' not in (text := read_text(labels)):
         return {}
-    content, by_image = json.loads(read_text(labels)), defaultdict(set)
+    content, by_image = json.loads(text), defaultdict(set)
     for pose in content["annotations"]:
         if pose.get("num_keypoints"):
             by_image[pose["image_id"]].update(pose.get("undecided", ()))
