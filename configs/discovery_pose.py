@@ -60,7 +60,6 @@ data = dict(
         num_landmarks=num_landmarks,
     ),
     views=1,
-    crop_at_inference=True,
     fit=dict(
         type="datasets/frames",
         root="data/labelled",

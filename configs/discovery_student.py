@@ -53,7 +53,6 @@ data = dict(
         image_size=image_size,
         rotation=rotation,
     ),
-    crop_at_inference=True,
 )
 train = dict(
     iterations=500,

@@ -66,7 +66,6 @@ data = dict(
         stride=4,
         moving_share=0.5,
     ),
-    crop_at_inference=True,
     fit=dict(
         type="datasets/frames",
         root="data/labelled",

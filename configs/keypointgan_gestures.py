@@ -66,7 +66,6 @@ data = dict(
         flow="dis",
         stride=4,
     ),
-    crop_at_inference=True,
     prior=dict(type="datasets/poses", source="data/poses", skeleton="auto", mirror=True),
     test=dict(
         type="datasets/frames",

@@ -15,7 +15,6 @@ from registry.typecheck import is_shipped
 Framing = dict[str, Any]
 
 FRAMING_KEY = "preprocess"  # of a checkpoint
-CROP_KEY = "crop_at_inference"  # of the record, and of the section ``data``
 CROP_SIZE_KEY = "crop_size"  # of the record
 SUBJECT_KEY = "subject"  # of the record
 WHITE = (255, 255, 255)  # behind transparent pixels, unless a model has learned otherwise

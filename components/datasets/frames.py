@@ -183,6 +183,7 @@ class Frames(MapStyleDataset):
         self.pair_range: tuple[int, int] = pair_range or tuple(default_range)
         self.keypoint_names = self._clips.keypoint_names
         self.crop_scale: float | None = getattr(self._clips, "crop_scale", None)
+        self.shows_subjects = getattr(self._clips, "shows_subjects", True)
         self.edges, self.flip_pairs = self._clips.edges, self._clips.flip_pairs
 
         lengths = self._clips.lengths

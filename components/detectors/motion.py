@@ -112,7 +112,7 @@ class Motion:
         if not footage.has_one_size:
             raise ValueError(
                 "the images have different sizes, so they are not frames of one recording. To use "
-                "whole images, leave out --crop, or give `prepare video` --set autocrop=false."
+                "whole images, give `predict` --no-crop, or `prepare video` --set autocrop=false."
             )
         samples, fps = footage.samples, footage.fps
         background, threshold = estimate_background(samples)

@@ -25,7 +25,6 @@ from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.findings import Finding, as_finding, format_line
-from registry.framing import CROP_KEY
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 from registry.runtime import shell
@@ -306,9 +305,7 @@ def suggest_commands(job: Any) -> list[str]:
     lines, program = ["next:"], shell.program_for(job.cfg)
     statistics = job.work_dir / "usual.json"
     if pipeline.infers:
-        crops = bool(job.framing.get(CROP_KEY))
-        command = out_of_distribution.predict_command(job.work_dir, statistics, program, crops)
-        lines.append(f"  {command}")
+        lines.append(f"  {shell.predict_command(job.work_dir, program)}")
     # beside a pose prior, the decoder only serves to train the detector, and its pictures are poor
     if as_renders(pipeline) is not None and getattr(pipeline, "prior", None) is None:
         usual = out_of_distribution.load_ood_detector(statistics)

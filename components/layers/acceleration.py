@@ -141,7 +141,7 @@ class OnnxNetwork:
 
 def to_onnx(network: RecordedNetwork) -> bytes:
     """Return an ONNX model that takes `INPUT` of any batch size, height and width."""
-    from onnx import TensorProto, helper, numpy_helper  # an optional dependency
+    from onnx import TensorProto, helper, numpy_helper  # slow to import
 
     constants: list[Any] = []
     nodes: list[Any] = []

@@ -33,7 +33,6 @@ from components.rendering.bodies.geometry import is_shown, place_pose
 from components.rendering.bodies.limits import measure_stray_legs
 from components.rendering.context_background import context_background, measure_zoom
 from registry.contract import Batch, Landmarks, Outputs, need
-from registry.findings import Finding, warn
 from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
 from registry.protocols import (
     AppearanceEncoder,
@@ -60,11 +59,9 @@ MAX_RISE = 0.1  # of a body's height, by which a runner's feet leave the ground
 MAX_STRAY = 0.04  # the share of the legs' pixels that may lie far from their bones
 MAX_SKIPPED = 3  # frames at the clip's end whose legs are misread
 BORDER = 0.1  # of half the width; a joint so near the side may belong to a limb beyond it
-NOBODY = Finding(
-    "no_person",
-    "no person is found in the last frames of the clip, so the forecast stands still. Give a clip "
-    "that ends with the head, the shoulders and the arms of one in view, or --box around one who "
-    "is small in the picture.",
+NOBODY = (
+    "no person is found in the last frames of the clip. Give a clip that ends with the head, the "
+    "shoulders and the arms of one in view, or --box around one who is small in the picture."
 )
 
 
@@ -199,7 +196,7 @@ class PoseForecast(Articulated):
 
         Raises:
             ValueError: the frames have another shape or type, or span less than 1 / frame_rate, or
-                the forecast would be too long.
+                the forecast would be too long, or nobody is in the last frames.
         """
         if frames.ndim != 5 or frames.shape[2] != 3 or not frames.is_floating_point():
             raise ValueError(
@@ -253,9 +250,7 @@ class PoseForecast(Articulated):
             earlier = clip[: len(clip) - len(poses) + 1]
             poses = [*trace_entrance(earlier, poses[0], _draw_mask(poses[0], clip)), *poses]
         if len(poses) < _count_frames(MIN_STATES, interval * stride):
-            warn(NOBODY, stacklevel=3)
-            yield from [clip[-1:]] * steps
-            return
+            raise ValueError(NOBODY)
         span = math.ceil(ZOOM_SPAN / (interval * stride))
         spacing = float(np.diff(moments[-1 - span :]).mean())
         zoom = measure_zoom(clip[-1 - span :]) / spacing if spacing else 0.0

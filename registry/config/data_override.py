@@ -200,7 +200,7 @@ def replace_data(
     for key in ("prior", "prior_size"):
         if key in method_data and "prior" not in new_data:
             new_data[key] = method_data[key]
-    for key in ("train_size", "views", "crop_at_inference"):
+    for key in ("train_size", "views"):
         if "model" in data_cfg:  # another method's
             new_data.pop(key, None)
         if key in method_data:

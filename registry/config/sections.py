@@ -50,8 +50,6 @@ class Data:
             that is an error. One whose files an option names (``data.test.root=``) is required.
         transforms: batch transforms of the training batches, in order.
         workers: DataLoader workers; 0 loads in the training process.
-        crop_at_inference: if ``train`` holds crops around a subject, ``predict`` crops recordings
-            likewise without being told.
     """
 
     train: Part | None = None
@@ -66,7 +64,6 @@ class Data:
     optional: Sequence[Literal["fit", "test"]] = ()
     transforms: Sequence[Part] = ()
     workers: int = 0
-    crop_at_inference: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import math
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from itertools import cycle
@@ -27,7 +26,6 @@ from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch,
 from registry.findings import Finding, OutOfDistributionWarning, find_user_stacklevel, warn
 from registry.framing import unwrap_dataset
 from registry.io.atomic import write_json
-from registry.runtime import shell
 from registry.runtime.modules import eval_mode
 
 NUM_FIT_IMAGES = 256  # training images that are measured
@@ -178,6 +176,8 @@ def measure_dataset(
     rounded = {k: [float(f"{value:.5g}") for value in row] for k, row in quantiles.items()}
     crop_scale = getattr(unwrap_dataset(dataset), "crop_scale", None)
     crop_scale = getattr(dataset, "crop_scale", crop_scale)
+    if not getattr(unwrap_dataset(dataset), "shows_subjects", True):  # its frames are whole
+        crop_scale = None
     num_images = sum(map(len, next(iter(statistics.values()), [])))
     return OodDetector(num_images, rounded, crop_scale) if rounded else None
 
@@ -211,21 +211,6 @@ def load_ood_detector(source: Mapping[str, Any] | Path | None) -> OodDetector | 
     if isinstance(source, Path):
         source = json.loads(source.read_text(encoding="utf-8")) if source.is_file() else None
     return OodDetector(**source) if source else None
-
-
-def predict_command(
-    ref: str | Path,
-    source: Mapping[str, Any] | Path | None,
-    program: str = shell.PROGRAM,
-    crops_by_itself: bool = False,
-) -> str:
-    """Return the command that runs a model on a video.
-
-    ``source`` is as for :func:`load_ood_detector`.
-    """
-    detector = load_ood_detector(source)
-    crop = " --crop" if detector is not None and detector.room and not crops_by_itself else ""
-    return f"{program} predict {shell.quote(os.fspath(ref))} YOUR_VIDEO{crop} --out results/"
 
 
 def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str = "") -> None:

@@ -13,7 +13,6 @@ from registry.config.input_size import get_image_size, is_size_left_to_data
 from registry.data.loader import LazyDatasets, collate, sample_fixed, to_batch
 from registry.findings import Finding
 from registry.framing import (
-    CROP_KEY,
     CROP_SIZE_KEY,
     SCORED_SPLITS,
     STORED,
@@ -56,9 +55,8 @@ def record_framing(cfg: Mapping[str, Any], dataset: Any) -> Framing:
             with suppress(Exception):  # the trial step reports a transform that fails
                 size = stated if measure_size(dataset, transforms) == stated else size
         record |= size
-    if cfg.get("data", {}).get(CROP_KEY) and list_finders(dataset)[0]:
-        record[CROP_KEY] = True
-        record[CROP_SIZE_KEY] = _find_frame_source(dataset).about["image_size"]
+    if list_finders(dataset)[0] and (store := _find_frame_source(dataset)).shows_subjects:
+        record[CROP_SIZE_KEY] = store.about["image_size"]
     return record
 
 

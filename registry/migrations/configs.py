@@ -13,6 +13,7 @@ from registry.migrations.renames import ARGUMENTS, COMPONENTS, VARIABLES
 from registry.roles import MODEL_ROLES, ROLES
 
 RELEASE_KEY = "written_by"  # of a config.json and of a checkpoint; files before 0.11.0 lack it
+FORMER_KEYS = {("data", "crop_at_inference")}  # every model that has learned from crops now crops
 
 Node = dict[str, Any]
 
@@ -36,6 +37,7 @@ def migrate_config(cfg: Mapping[str, Any], release: object = None) -> Node:
             value = migrate_components(value, release)
         if key in SECTIONS and isinstance(value, Mapping):
             value = with_former_defaults(key, value, release)
+            value = {name: each for name, each in value.items() if (key, name) not in FORMER_KEYS}
         # a config that has both variables uses them for different things
         new_key = VARIABLES.get(key, key)
         current[key if new_key in cfg else new_key] = value

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import subprocess
@@ -59,3 +60,8 @@ def resume_command(
     command = [*program.split(), "train", str(config), "--work-dir", str(work_dir), *flags]
     command.append("--resume")
     return join([*command, "--cfg-options", *options] if options else command)
+
+
+def predict_command(ref: str | os.PathLike[str], program: str = PROGRAM) -> str:
+    """Return the command that runs a model on a video."""
+    return f"{program} predict {quote(os.fspath(ref))} YOUR_VIDEO --out results/"

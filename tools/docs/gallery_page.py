@@ -88,7 +88,7 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     size = config["preprocess"]["image_size"]
     inputs = f"{size} x {size} pixels" if size else ""
     if overview.get_crop_scale(config):
-        inputs += ", cropped around the subject, so `predict` needs `--crop`"
+        inputs += ", cropped around the subject, which `predict` does by itself"
     facts = {
         "Finds": finds,
         "Input": inputs,

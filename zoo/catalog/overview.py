@@ -27,7 +27,7 @@ def has_detector(config: Mapping[str, Any]) -> bool:
 
 
 def get_crop_scale(config: Mapping[str, Any]) -> float | None:
-    """Return the side of a package's crops in subject lengths; None if it needs no ``--crop``."""
+    """Return the side of a package's crops in subject lengths; None if it saw whole frames."""
     if has_detector(config):
         return None
     return config.get("usual", {}).get("room") or None

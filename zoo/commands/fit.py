@@ -108,7 +108,7 @@ def run(
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from registry.data.out_of_distribution import predict_command
+    from registry.runtime.shell import predict_command
     from registry.training.runner import Interrupted
     from zoo.fewshot.fit import fit
 
@@ -133,7 +133,6 @@ def run(
         document = {"checkpoint": os.path.normpath(stop.checkpoint)}
         message = f"Stopped. The same command continues.{kept}"
         return CommandResult(document, [message], 128 + stop.signal)
-    statistics = None if result.has_detector else result.folder / "usual.json"
     inputs = [data, *(["--labels", labels] if labels else [])]
     lines = [
         *(_describe_errors(result) if result.num_held_out else _describe_untested(result)),
@@ -141,7 +140,7 @@ def run(
         *_describe_next_frame(result, inputs),
         *_describe_suspects(result, inputs, out),
         *_advise(result, out),
-        f"next: {predict_command(result.folder, statistics)}",
+        f"next: {predict_command(result.folder)}",
     ]
     return CommandResult(result, lines)
 

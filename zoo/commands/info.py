@@ -105,7 +105,7 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
         else "not counted"
     )
     yield "FLOPs", flops
-    yield "input", "crops, so predict needs --crop" if overview.get_crop_scale(config) else ""
+    yield "input", "crops, which predict cuts by itself" if overview.get_crop_scale(config) else ""
     yield "frames", _describe_frames(config["preprocess"])
     yield "landmarks", f"{keypoints['count']} {keypoints['semantics']}"
     revision = f"hf:{entry.repo_id}@{details.commit}, " if details.commit else ""

@@ -55,8 +55,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--crop",
         action=argparse.BooleanOptionalAction,
-        help="first crop to the subjects, as `prepare video` does; a model needs this if it was "
-        "trained on such crops and has no detector; one of discovery_pose does so by default",
+        help="crop to the subjects as `prepare video` does; by default, only for a model that has "
+        "learned from such crops and has no detector",
     )
     parser.add_argument("--finder", **FINDER_OPTION)
     parser.add_argument("--subject", **SUBJECT_OPTION)

@@ -201,7 +201,7 @@ def _needs_crops(model: Model, data: Path, out: Path) -> bool:
         return (out / CROPS_DIR).is_dir()
     if is_single_image(data):
         return False
-    if model.preprocess.crop_at_inference:
+    if model.preprocess.crop_size:
         return True
     # As in `predict`, such a model takes square images for crops.
     [clip, *_] = find_clips(data, skipped=[], left_out=LeftOut(OSError))
@@ -318,7 +318,7 @@ def _fit_images_as_teacher(cfg: dict[str, Any], model: Model) -> None:
     """Make the datasets pad or crop their images as the teacher's did, unless they say how."""
     assert model.preprocess is not None
     record = model.preprocess.to_record()
-    if model.preprocess.crop_at_inference:
+    if model.preprocess.crop_size:
         cfg["data"].setdefault("crop_at_inference", True)
     is_like_a_set = record.get("padding") == "edge" or record.get("square")
     if is_like_a_set and not is_prepared(cfg["data"]["train"]["root"]):

@@ -73,6 +73,8 @@ class Judge:
         # A picture that it cannot read is a result here, and no mistake to be warned of.
         with warnings.catch_warnings(), log_to(Path(os.devnull)):
             warnings.simplefilter("ignore", KeypointZooWarning)
-            tracks = predict(self._model, image, min_score=MIN_CONFIDENCE, num_individuals=count)
+            tracks = predict(
+                self._model, image, crop=False, min_score=MIN_CONFIDENCE, num_individuals=count
+            )
         points: Array = tracks.xy[0]
         return points[0] if len(points) else np.full((len(tracks.names), 2), np.nan, np.float32)

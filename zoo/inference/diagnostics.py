@@ -35,7 +35,6 @@ from zoo.results.tracks import Tracks
 
 CUT_HINT = "It sees only the middle of each frame. Add --crop if the subject is elsewhere."
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
-ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
 NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its rounding
 MIN_RELATIVE_SCORE = 0.5  # of the usual one in training
 DEFAULT_FPS = 25
@@ -44,30 +43,6 @@ UNFAMILIAR = (
     "{usual:.2f} {basis}. The subject may look different there, or be seen from another side. "
     "Train a model on these frames too."
 )
-MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
-
-
-def score_shown_keypoints(found: Estimates, sizes: Array | None) -> Array:
-    """Return the mean score (M,) of those keypoints of each instance that are in the picture.
-
-    A keypoint is outside if the model sees no trace of it, and the frame cuts its instance off.
-
-    Args:
-        found: the instances of T frames.
-        sizes: (T, 2), width and height of each frame; None to count all keypoints.
-    """
-    scores = found.keypoint_scores
-    means: Array = scores.mean(axis=1)
-    is_shown = scores >= ABSENT_SCORE
-    shares = is_shown.mean(axis=1)
-    if sizes is None or not len(rows := np.flatnonzero((shares >= MIN_SHOWN_SHARE) & (shares < 1))):
-        return means
-    xy = np.where(is_shown[rows, :, None], found.xy[rows], np.nan)
-    centers = (np.nanmin(xy, axis=1) + np.nanmax(xy, axis=1)) / 2
-    reach = found.sides[rows, None] / 2
-    rows = rows[((centers < reach) | (centers + reach > sizes[found.frames[rows]])).any(axis=1)]
-    means[rows] = scores[rows].mean(axis=1, where=is_shown[rows])
-    return means
 
 
 class Diagnostics:
@@ -123,7 +98,7 @@ class Diagnostics:
         """Write what was noticed to stderr, and return whether the recording needs labels.
 
         Args:
-            scores: (M,), from :func:`score_shown_keypoints`.
+            scores: (M,), from `chain.outside.score_shown_keypoints`.
             hint: advice for a recording that is out of distribution; "" if there is none.
         """
         if self._num_surplus > MAX_SURPLUS_SHARE * self._num_frames:

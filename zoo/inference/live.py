@@ -20,6 +20,7 @@ from registry.subjects import Mask
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import TopDown, WholeFrames
+from zoo.inference.chain.outside import clear_beyond, clear_cut_off
 from zoo.inference.chain.presence import OnlinePresence
 from zoo.inference.chain.zoom import choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
@@ -182,6 +183,9 @@ class LivePredictor:
         points = np.full((self._num_rows, len(self.names), 3), np.nan, np.float32)
         points[rows[rows >= 0]] = found.peaks[rows >= 0, :, 0]
         points[points[..., 2] < self._min_score, :2] = np.nan
+        sizes = np.array([given.image.shape[1::-1]])
+        clear_cut_off(points[None], found, rows, sizes if chain.detection.is_top_down else None)
+        clear_beyond(points[None], sizes)
         return Poses(points[..., :2], points[..., 2])
 
     def _mention_others(self, detections: Detections) -> None:

@@ -48,15 +48,16 @@ from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import Locator, TopDown, WholeFrames
 from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.outside import clear_beyond, clear_cut_off, score_shown_keypoints
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
 from zoo.inference.chain.resume_file import EstimateLog, read_precision
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
-from zoo.inference.chain.tracking import Tracking
+from zoo.inference.chain.tracking import Tracking, put_main_first
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
-from zoo.inference.crops.cropping import Cropping
+from zoo.inference.crops.cropping import Cropping, has_learned_crops
 from zoo.inference.crops.prepared import PreparedRecording
-from zoo.inference.diagnostics import Diagnostics, score_shown_keypoints
+from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.identities import Followed, GivenIdentities
 from zoo.inference.people import PERSON, noun_of
 from zoo.inference.search import Search, estimate_clip, in_region, with_shortcuts
@@ -176,7 +177,7 @@ class Predictor:
         self.finds_subjects = model.instance_detector is not None or is_student(model)
         is_asked = bool(crop) or self.is_finder_given
         self.cropping: Cropping | None = None
-        if is_asked or (crop is None and model.crop_scale and not self.finds_subjects):
+        if is_asked or (crop is None and has_learned_crops(model) and not self.finds_subjects):
             self.cropping = Cropping.of_model(model, finder, self.given_subject, regions)
             self.cropping.is_implied = not is_asked
         self.batch_size, self.amp = max(batch_size, 1), amp
@@ -438,6 +439,8 @@ class Predictor:
             identities, own = self._identities.track(
                 tracking, estimates, given, fps, chain.region, search.name
             )
+            if given is None and chain.region is None:
+                identities = put_main_first(identities, estimates, tracking.tracker is not None)
             first = sum(column.shape[1] for column in columns)
             # Doubts of different regions cannot be compared, so they keep their ranks.
             moments = identities.possible_switches
@@ -445,6 +448,7 @@ class Predictor:
             individuals, count = identities.individuals, tracking.num_individuals
             options = thresholds, chain.pairs, cuts, chain.flow_interval > 1
             columns.append(decode(estimates, individuals, count, is_video, *options))
+            clear_cut_off(columns[-1], estimates, individuals, sizes)
             search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
             followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
         points = columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1)
@@ -458,7 +462,7 @@ class Predictor:
         if len(searches) == 1:
             searches[0].diagnostics.compare_with_training(tracks, is_video)
         lacks_crops = self.model.crop_scale and not (self.top_down or self.cropping)
-        hint = "Leave out --no-crop: it has learned from crops." if lacks_crops else ""
+        hint = "Do without --no-crop: it has learned from crops." if lacks_crops else ""
         needs_labels = [s.diagnostics.report(np.concatenate(s.scores), hint) for s in searches]
         return [each for s in searches for each in s.diagnostics.problems], any(needs_labels)
 
@@ -532,6 +536,8 @@ class Predictor:
         min_score = max(self.min_score, self.model.predict_thresholds.min_keypoint_score)
         points[points[..., 2] < min_score, :2] = np.nan
         num_frames = len(points)
+        if (sizes := recording.frame_sizes(num_frames)) is not None:
+            clear_beyond(points, sizes)
         fps, times = find_times(recording, num_frames, self.fps)
         # A recording without animals has the same columns as any other.
         has_scores = "landmarks.score" in self.model.infers or np.isfinite(points[..., 2]).any()
@@ -542,7 +548,7 @@ class Predictor:
             xy=points[..., :2],
             scores=points[..., 2] if has_scores else None,
             source=recording.media(),
-            sizes=recording.frame_sizes(num_frames),
+            sizes=sizes,
             fps=fps,
             times=times,
             calibrated=bool(self.model.calibrated),
@@ -580,9 +586,7 @@ class Predictor:
 
 
 def _has_scores(model: Model, preprocess: Preprocess) -> bool:
-    """Return whether a model gives scores, which a plugin need not declare."""
-    if "landmarks.score" in model.infers:
-        return True
+    """Return whether a model gives scores, whatever it declares."""
     blank = np.zeros((*as_pair(preprocess.image_size), 3), np.uint8)
     return need(model.predict(blank), "landmarks").score is not None
 

@@ -291,16 +291,13 @@ def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:
         is_unsure = scores < (model.min_mean_score or 0)
     if (is_stretched | is_unsure).mean() > MAX_UNUSUAL_FRACTION:
         problem = "are not square" if is_stretched.any() else "score too low for that"
-        option = ", crop=True" if model.instance_detector is None else ""
         count = (is_stretched if is_stretched.any() else is_unsure).sum()
         message = (
             "model.predict expects a square crop around one animal and does not look for it, but "
             "{count} of {total} images {problem}. For whole frames, use zoo.predict(model, "
-            "frames{option})."
+            "frames)."
         )
-        finding = Finding(
-            "not_a_crop", message, count=count, total=len(ratios), problem=problem, option=option
-        )
+        finding = Finding("not_a_crop", message, count=count, total=len(ratios), problem=problem)
         warn(finding, stacklevel=3)
 
 

@@ -22,7 +22,7 @@ from components.data.media.transparency import Colour, blend, read_on, to_rgba
 from components.data.subjects.selection import add_learned, names_class
 from registry.contract import summarize_fields
 from registry.findings import Finding
-from registry.framing import CROP_KEY, CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize
+from registry.framing import CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize
 from registry.image_size import ImageSize, as_pair, as_size, aspect_of
 from registry.runtime.progress import write_line
 
@@ -31,7 +31,7 @@ Images = ImageLike | Iterable[ImageLike]
 
 ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
 MAX_ASPECT_ERROR = 0.05  # a tensor within this share of the expected proportions has them
-RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_KEY, CROP_SIZE_KEY, SUBJECT_KEY)
+RECORD_KEYS = (*GEOMETRY_KEYS, "background", "finder", CROP_SIZE_KEY, SUBJECT_KEY)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -81,7 +81,6 @@ class Preprocess:
             holds there. If it is unknown, predictions take the stored colours, and drawings white.
         finder: the config of the subject finder that cropped the training frames; None leaves the
             choice to ``detectors/auto``.
-        crop_at_inference: whether ``zoo.predict`` runs that finder without being told.
         crop_size: side in pixels at which the training crops were stored, if known. Those of a
             prediction get this size too, before they are resized to ``image_size``.
         subject: what the training crops showed, if known: the detector's ``classes``, and the
@@ -99,7 +98,6 @@ class Preprocess:
     background: Colour | str | None = None
     finder: Mapping[str, Any] | None = field(default=None, hash=False)
     _warned: set[str] = field(default_factory=set, repr=False, compare=False)
-    crop_at_inference: bool = False
     crop_size: int | None = None
     subject: Mapping[str, Any] | None = field(default=None, hash=False)
 

@@ -8,10 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
-from registry.framing import CROP_KEY, unwrap_node
+from registry.framing import unwrap_node
 from registry.io.folders import REPORT, check_output, claim_file
 from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
@@ -76,9 +75,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         folder = run.checkpoint.parent
         title = folder.resolve().name
         summary = _describe_training(run.config)
-        crops = bool(run.config.get("data", {}).get(CROP_KEY))
         is_named = bool(run.config.get("data", {}).get("annotated"))
-        command = predict_command(ref, folder / "usual.json", crops_by_itself=crops)
         metrics_file = folder / "metrics.json"
         scores = (
             json.loads(metrics_file.read_text(encoding="utf-8")) if metrics_file.is_file() else []
@@ -91,9 +88,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         folder = Path()
         title = package.config["name"]
         summary = _describe_training(package.config["training"])
-        crops = bool(package.config["preprocess"].get(CROP_KEY))
         is_named = package.config["keypoints"]["semantics"] == "annotated"
-        command = predict_command(ref, package.config.get("usual"), crops_by_itself=crops)
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
         images = {}  # a package does not record what the pictures of its card show
     path = Path(out) if out is not None else folder / "report.html"
@@ -113,7 +108,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
     for image, (heading, explanation) in images.items():
         if image.is_file():
             page += [f"<h2>{heading}</h2><p>{explanation}</p>", html_image(image, heading)]
-    page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
+    page += ["<h2>Usage</h2>", f"<pre>{html.escape(predict_command(ref))}</pre>"]
     with claim_file(path):
         write_text(path, html_page(title, page))
     return path, findings

@@ -18,7 +18,6 @@ from registry.config.loaded import ConfigRef, get_load_record, source_file
 from registry.config.loader import load_config, plain_options
 from registry.config.locations import config_name
 from registry.config.sections import is_recipe
-from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import summarize_results
 from registry.findings import Finding
@@ -28,6 +27,7 @@ from registry.runtime.device import use_device
 from registry.runtime.distributed import init_distributed
 from registry.runtime.precision import requested_precision, use_precision
 from registry.runtime.progress import write_line
+from registry.runtime.shell import predict_command
 from registry.training.job import Job
 from registry.training.resume_settings import with_run_settings
 from registry.training.runner import Interrupted, train_and_evaluate
@@ -251,5 +251,5 @@ def _run_recipe(
         folder,
         scores=Scores(rows),
         summary="\n".join(lines),
-        next_commands=("", "next:", f"  {predict_command(folder, None)}"),
+        next_commands=("", "next:", f"  {predict_command(folder)}"),
     )

@@ -204,6 +204,12 @@ class FrameStore:
         return float(options.get("crop_scale", DEFAULT_CROP_SCALE))
 
     @property
+    def shows_subjects(self) -> bool:
+        """False if its finder has seen no subject in any clip, and has kept the whole frames."""
+        clips = range(len(self._clips) if self.crop_scale else 0)
+        return not clips or not all(self.finding(clip).get("no_subject") for clip in clips)
+
+    @property
     def has_whole_frames(self) -> bool:
         """Whether the set holds the user's own frames or images, and no crops around a subject."""
         is_own = self.about.get("reader") in (*AUTOCROP_READERS, "images")

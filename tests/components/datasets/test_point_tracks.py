@@ -188,7 +188,7 @@ def test_a_package_crops_raw_clips_if_its_model_has_learned_from_crops(clip, tmp
     run = zoo.train(config(data), work_dir=tmp_path / "run")
     package = zoo.save(zoo.load(run), tmp_path / "package", name="pose", license="mit")
     model = zoo.load(package)
-    assert model.preprocess.crop_at_inference == is_cropped
+    assert bool(model.preprocess.crop_size) == is_cropped
     expected = zoo.predict(run, clip, crop=is_cropped)
     np.testing.assert_array_equal(zoo.predict(model, clip).xy, expected.xy)
     assert not any("predict" in line and "--crop" in line for line in run.next_commands)

@@ -143,7 +143,7 @@ def test_a_plugin_may_join_a_method_and_a_benchmark(add_entry, capsys, generator
     add_entry(method="factorized", scores=[score | {"tuned_on_test": "its size"}])
     assert re.search(r"those of plugins:\n  new-flies  Flies\.", printed(capsys, "list"))
     assert "Other entries:\n  new-flies" in printed(capsys, "list", "--method", "factorized")
-    assert "predict needs --crop" in printed(capsys, "info", "new-flies")
+    assert "predict cuts by itself" in printed(capsys, "info", "new-flies")
 
     page = "<!-- scores: signers -->\nold\n<!-- end -->\n<!-- headline: new-flies:signers -->\n"
     entries = zoo.list(["factorized-signers", "new-flies"])
@@ -192,7 +192,7 @@ def test_a_new_model_gets_its_section_in_the_manual(add_entry, generator):
     text = "\n".join(model_page(zoo.list(["new-flies", "fomm-vox"])))
     assert "Finds: 3 named keypoints" in text
     for fact in (
-        *("## new-flies", "`head`, `left`, `right`", "needs `--crop`", "data: flies"),
+        *("## new-flies", "`head`, `left`, `right`", "cropped around the subject", "data: flies"),
         *("of named keypoints", "licence: CC0", "weights: mit"),
         *("**1.25** against 6.5 (ridge pixels)", "**2.75** against 6.5 (ridge pixels)"),
     ):

@@ -141,7 +141,7 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
         < result["method_errors"]["heatmaps"]
     )
     assert main([*args, "--model", "factorized-puppets"]) == 0  # again, in words
-    assert f"predict {out / 'ridge'} YOUR_VIDEO --crop --out" in capsys.readouterr().out
+    assert f"predict {out / 'ridge'} YOUR_VIDEO --out" in capsys.readouterr().out
     assert main(["publish", result["folder"], "--license", "mit"]) == 0
     package, file = out / "ridge" / "package", tmp_path / "ridge.pt2"
     assert main(["export", str(package), "--format", "torch_export", "--out", str(file)]) == 0

@@ -118,6 +118,57 @@ def test_frames_in_memory_are_cropped_without_a_set_or_an_image_file(model, monk
     assert (tracks.source, tracks.masks.frames[59]) == ("", "images/000059")
 
 
+@pytest.fixture
+def of_crops(model):
+    """The model, as if it had learned from the crops of the finder `motion`."""
+    model = pickle.loads(pickle.dumps(model))
+    model.preprocess = replace(model.preprocess, crop_size=32, finder={"type": "detectors/motion"})
+    return model
+
+
+def test_a_model_of_crops_gets_crops_unless_it_is_given_some(of_crops):
+    frames = walk(PATH)
+    tracks = zoo.predict(of_crops, frames)
+    centres = np.column_stack((PATH, np.full(LENGTH, 24)))
+    assert np.abs(tracks.xy[:, 0] - centres[:, None]).max() < 32
+    squares = frames[:, 8:40, 8:40]
+    expected = zoo.predict(of_crops, squares, crop=False).xy
+    np.testing.assert_array_equal(zoo.predict(of_crops, squares).xy, expected)
+
+
+def test_a_model_of_crops_gives_an_empty_arena_no_points(of_crops, capsys):
+    assert not has_points(zoo.predict(of_crops, save("clip.mp4", walk([None] * LENGTH)))).any()
+    assert "no subject was found" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("name", ["photo.png", None])
+def test_a_single_picture_is_cropped(package, model, monkeypatch, name):
+    found = Subjects(tracks=[SubjectTrack(start=0, boxes=np.array([[108.0, 18, 24, 12]]))])
+    monkeypatch.setattr("components.data.subjects.find._ask", lambda *_: found)
+    [photo] = walk([120])
+    if name:
+        cv2.imwrite(name, photo)
+        [result] = predict_to_files(package, [name], "out", crop=True)
+        assert [file.name for file in result.drawn] == ["photo_landmarks.png"]
+    tracks = zoo.Tracks.load(result.table) if name else zoo.predict(model, photo, crop=True)
+    assert (len(tracks.xy), np.abs(tracks.xy - (120, 24)).max() < 32) == (1, True)
+
+
+@pytest.mark.filterwarnings("ignore:.*damaged")
+@pytest.mark.parametrize("options", [{}, {"finder": "motion"}])
+def test_damaged_recordings_reach_the_summary(package, options):
+    folder = save("frames", walk(PATH))
+    (folder / "7.png").write_bytes(b"damaged")
+    save("day/good.mp4", walk(PATH))
+    Path("day/lost.mp4").write_bytes(bytes(2000))
+    for _ in range(2):  # the second call finds the crops
+        inputs = ["day", "frames"]
+        list(predict_to_files(package, inputs, "out", video=False, on_error=print, **options))
+        problems = {row["name"]: row["problem"] for row in read_summary()}
+        assert "cannot be opened" in problems["lost"]
+        assert "1 frames cannot be read" in problems["frames"]
+
+
 def test_a_frame_beside_its_box_has_no_points(model, monkeypatch):
     crops = np.tile([10.0, 10, 30, 30], (LENGTH, 1))
     crops[4, 0] = 500

@@ -16,7 +16,7 @@ def test_the_way_back_is_named_but_a_blink_is_not(is_from_fit, low, places, caps
         ood_detector=SimpleNamespace(quantiles={"score": [0.9] * 5}),
     )
     chain = SimpleNamespace(pose=SimpleNamespace(model=model), region=None)
-    recording = SimpleNamespace(path="clip.mp4", is_prepared=True, frames_to_check=set)
+    recording = SimpleNamespace(path="clip.mp4", is_prepared=True, expected_length=100)
     scores = np.full((100, 1, 4), 0.9)
     scores[low] = 0.2
     tracks = SimpleNamespace(xy=scores, scores=scores, predicted=slice(None), fps=25)

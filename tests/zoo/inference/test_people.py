@@ -9,7 +9,7 @@ from registry.thresholds import PredictThresholds
 from tests.support.tiny.colour_animals import Colours, draw, make_model
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import TopDown
-from zoo.inference.diagnostics import score_shown_keypoints
+from zoo.inference.chain.outside import score_shown_keypoints
 from zoo.inference.people import is_upright
 
 NAMES = ["left_shoulder", "right_shoulder", "left_hip", "right_hip", "left_wrist", "right_wrist"]

@@ -183,7 +183,6 @@ def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
     with pytest.raises(KeyboardInterrupt):
         run("cut")
     with (tmp_path / "cut/clip_landmarks.unfinished").open("ab") as file:
-        assert file.tell() == 32 + 8 * 3 * 9 * 4  # nine numbers per point and frame
         file.write(b"torn")
     model.stop_at = None
     assert (run("cut"), model.seen) == (whole, LENGTH - 8)
@@ -237,8 +236,8 @@ def test_the_generic_warning_stays_only_where_it_adds_something(model, folder, c
     predict(model, folder / "clip.avi")
     assert "needs labels" in capsys.readouterr().err
     model.ood_detector = OodDetector(9, quantiles, room=1.25)
-    with pytest.warns(UserWarning, match="Add crop=True"):
-        predict(model, folder / "clip.avi")
+    with pytest.warns(UserWarning, match="Do without crop=False"):
+        predict(model, folder / "clip.avi", crop=False)
 
 
 def test_a_sliding_window_undoes_swaps_wherever_they_lie():

@@ -16,6 +16,7 @@ from tests.support.tiny.colour_animals import NUM_FRAMES, SIDE, draw, make_model
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import TopDown
 from zoo.inference.chain.resume_file import EstimateLog
+from zoo.inference.chain.tracking import put_main_first
 from zoo.inference.predictor import Predictor
 
 
@@ -108,6 +109,21 @@ def test_resuming_starts_at_the_first_incomplete_frame(tmp_path):
     EstimateLog((1, 1, 3), file, "key").extend([frame(9)])
     found = EstimateLog((1, 1, 3), file, "key").to_estimates()
     assert (found.counts.tolist(), found.xy[:, 0, 0].tolist()) == ([2, 0, 1], [5, 6, 9])
+
+
+@pytest.mark.parametrize("is_tracked", [True, False])
+def test_the_main_subject_comes_first(is_tracked):
+    sides = np.array([20.0, 60, 22, 20, 21, 22])  # of three individuals in two frames
+    found = Estimates(np.array([3, 3]), np.ones(6), sides, np.zeros((6, 1, 1, 3)))
+    ordered = put_main_first(Identities(np.tile([0, 1, 2], 2)), found, is_tracked)
+    assert ordered.individuals.tolist() == [1, 0, 2, *([1, 0, 2] if is_tracked else [0, 1, 2])]
+
+
+def test_a_part_beyond_the_picture_has_no_place():
+    image = draw([[(200, 70), (228, 70)]])[:, :220]  # without the tail
+    model = make_model()
+    for xy in zoo.predict(model, image).xy[0], zoo.LivePredictor(model)(image).xy:
+        np.testing.assert_allclose(xy[0], [(200, 70), (np.nan, np.nan)], atol=1.5)
 
 
 class LowerFirst:

@@ -98,13 +98,11 @@ def test_the_card_of_a_bundled_model_loads_its_copy(client):
     assert "there is no folder" in client.fail("zoo.push", "typo", "alice/x", license="mit").text
 
 
-def test_a_card_asks_for_crop_only_if_the_model_does_not_crop_by_itself():
+def test_a_card_says_that_a_model_of_crops_finds_its_subject():
     config = json.loads((ENTRY.folder / "config.json").read_bytes())
-    assert "--crop" not in render_usage(config, "mine")
+    assert "crops by itself" not in render_usage(config, "mine")
     config["architecture"]["args"]["instance_detector"], config["usual"]["room"] = None, 2.4
-    assert "clip.mp4 --crop" in render_usage(config, "mine")
-    config["preprocess"]["crop_at_inference"] = True
-    assert "--crop" not in render_usage(config, "mine")
+    assert "crops by itself" in render_usage(config, "mine")
     config["preprocess"]["finder"] = {"type": "detectors/tracked"}
     assert "downloads DETR and SAM 2" in render_usage(config, "mine")
 

@@ -92,12 +92,12 @@ def test_a_zoom_goes_on_and_a_person_who_enters_walks_in(clips):
     assert found - start == pytest.approx(true - start, rel=0.3)
 
 
-def test_it_has_the_weights_of_factorized_people_and_warns_of_an_empty_clip():
+def test_it_has_the_weights_of_factorized_people_and_refuses_an_empty_clip():
     model, drawing = zoo.load("forecast-people"), zoo.load("factorized-people").state_dict()
     assert all(torch.equal(model.state_dict()[key], value) for key, value in drawing.items())
     wall = torch.full((1, 3, 3, 64, 80), 0.7)
-    with pytest.warns(KeypointZooWarning, match="no person is found in the last frames"):
-        assert torch.equal(model.forecast(wall, 3), wall)
+    with pytest.raises(ValueError, match="no person is found in the last frames"):
+        model.forecast(wall, 3)
 
 
 def test_a_last_frame_with_misread_legs_is_not_the_one_that_is_drawn(clips, monkeypatch):

@@ -17,6 +17,7 @@ from components.data.formats.frame_names import FrameNames
 from components.data.media.own_results import name_of_drawn
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
+from registry.data.out_of_distribution import OodDetector
 from zoo.cli.app import main
 from zoo.results.masks import ABSENT, Masks, MaskSpool
 from zoo.results.result_files import ResultFiles
@@ -113,8 +114,8 @@ def test_a_model_that_crops_by_itself_keeps_masks_of_the_chosen_frames(
 ):
     model = zoo.load("factorized-puppets")
     finder = {"type": "detectors/mask_files", "folder": str(root / "given")}
-    model.preprocess = replace(model.preprocess, finder=finder, crop_at_inference=True)
-    model.ood_detector = None
+    model.preprocess = replace(model.preprocess, finder=finder)
+    model.ood_detector = OodDetector(1, {}, 2.0)
     masks = zoo.predict(model, root / "clip.mp4", frames=slice(2, 9, 3)).masks
     assert "give crop=False" in capsys.readouterr().err
     assert iou(masks[2:9:3], truth[2:9:3]) > 0.93

@@ -18,6 +18,7 @@ from zoo.inference.chain.cuts import track_shots
 from zoo.inference.chain.estimates import Estimates
 
 NUM_COMPARED_FRAMES, MIN_STEPS = 200, 3
+MIN_LEAD = 1.25  # in prominence; subjects that are about alike keep their order
 
 
 def is_continuous(estimates: Estimates, max_step: float) -> bool:
@@ -29,6 +30,30 @@ def is_continuous(estimates: Estimates, max_step: float) -> bool:
         distances = np.linalg.norm(offsets, axis=-1).mean(axis=-1) / estimates.sides[after]
         steps += distances[match(np.nan_to_num(distances, nan=1))].tolist()
     return len(steps) >= MIN_STEPS and bool(np.percentile(steps, 75) < max_step)
+
+
+def put_main_first(identities: Identities, estimates: Estimates, is_tracked: bool) -> Identities:
+    """Give the number 0 to the individual that is clearly the largest, surest and longest in view.
+
+    Unless they are tracked, that is decided for each frame.
+    """
+    individuals = identities.individuals
+    if individuals.max(initial=0) < 1:
+        return identities
+    groups = np.zeros_like(individuals) if is_tracked else estimates.frames
+    prominence = np.zeros((groups.max() + 1, individuals.max() + 2))  # the last column takes -1
+    np.add.at(prominence, (groups, individuals), estimates.scores * estimates.sides)
+    mains = prominence[:, :-1].argmax(axis=1)
+    mains *= prominence[:, :-1].max(axis=1) > MIN_LEAD * prominence[:, 0]
+
+    def renumber(numbers: Array, main: Array) -> Array:
+        return np.where(numbers == main, 0, numbers + ((numbers >= 0) & (numbers < main)))
+
+    switches = [
+        replace(each, individuals=tuple(renumber(np.array(each.individuals), mains[0]).tolist()))
+        for each in identities.possible_switches
+    ]
+    return Identities(renumber(individuals, mains[groups]), switches)
 
 
 def _number_by_score(frames: Array) -> Identities:

@@ -21,6 +21,11 @@ from zoo.models.model import Model
 NOTHING_CROPPED = "none of the frames of '{}' could be cropped."
 
 
+def has_learned_crops(model: Model) -> bool:
+    """Return whether a model was trained on the crops of a subject finder."""
+    return bool(model.crop_scale or (model.preprocess and model.preprocess.crop_size))
+
+
 @dataclass
 class Cropping:
     """A subject finder with its settings. Predictions and drawings both take their crops from it.
@@ -69,7 +74,7 @@ class Cropping:
             preprocess.crop_size or max(as_pair(preprocess.image_size)),
             preprocess.image_size,
             str(next(model.parameters()).device),
-            is_learned=model.crop_scale is not None,
+            is_learned=has_learned_crops(model),
         )
 
     def is_crop(self, recording: Recording) -> bool:

@@ -212,7 +212,7 @@ def test_prepare_reads_every_video_of_a_folder_and_names_other_files(tmp_path, n
     assert [store.recording_size(clip) for clip in range(5)] == [(48, 32)] * 5
     assert store.recording_timestamps(0) is store.recording_timestamps(4) is None
     np.testing.assert_allclose(store.recording_timestamps(1), np.arange(8) / 25)
-    assert len(list(find_clips(raw / "c.rec")[0].frames())) == 8
+    assert len(list(find_clips(raw / "c.rec")[0])) == 8
 
 
 def test_prepare_says_why_no_image_of_a_folder_was_read(tmp_path):

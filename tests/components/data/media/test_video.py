@@ -230,7 +230,7 @@ def test_frames_of_folder_is_in_natural_order(tmp_path):
     (none := tmp_path / "none").mkdir()
     assert [frame[0, 0, 0] for frame in iter_frames(tmp_path)] == [1, 9, 10]
     assert len(list(iter_frames(tmp_path / "9.png"))) == 1
-    with pytest.raises(FileNotFoundError, match="no image in folder"):
+    with pytest.raises(FileNotFoundError, match="has no images"):
         list(iter_frames(none))
 
 

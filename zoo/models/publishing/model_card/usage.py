@@ -155,23 +155,13 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
         )
     if (crop_scale := get_crop_scale(config)) is None:
         return ""
-    if config["preprocess"].get("crop_at_inference"):
-        option = ""
-        advice = "`predict` follows the subject and crops by itself"
-        otherwise = "With `--no-crop` (`crop=False` in `zoo.predict`), or for a single image"
-    else:
-        option = " --crop"
-        advice = (
-            "`predict` needs `--crop` (`crop=True` in `zoo.predict`), which follows the subject"
-        )
-        otherwise = "Without that option"
     networks = FINDER_DOWNLOADS.get(str(config["preprocess"].get("finder", {}).get("type")))
     downloads = f"To find the subject, it downloads {networks} once. " if networks else ""
     return (
         "This model was trained on square crops around the subject, "
         f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
-        f"whole frames, {advice}:\n\n"
-        f"```bash\nkeypoint-zoo predict {name} clip.mp4{option} "
+        "whole frames, `predict` follows the subject and crops by itself:\n\n"
+        f"```bash\nkeypoint-zoo predict {name} clip.mp4 "
         "--out results\n```\n\n"
-        f"{downloads}{otherwise}, give it such crops:\n\n"
+        f"{downloads}Its own methods must be given such crops:\n\n"
     )
