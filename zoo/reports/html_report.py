@@ -12,6 +12,7 @@ from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
 from registry.framing import unwrap_node
 from registry.io.folders import REPORT, check_output, claim_file
+from registry.runtime.shell import predict_command
 from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score

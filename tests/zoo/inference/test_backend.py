@@ -170,7 +170,7 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
 ):
     def run(resume_files=None, **options):
         predictor = Predictor(model, "model", batch_size=4, **options)
-        recording = Recording(clip, model.preprocess)
+        recording = Recording(clip)
         with zoo.use_precision("float32"):
             tracks = predictor.run(recording, "clip", resume_files).tracks
         net = predictor.make_chain(LENGTH).pose.model.encoder.net

@@ -51,7 +51,8 @@ def test_each_shot_has_its_own_tracks(model, interval, capsys):
         xy = zoo.predict(model, film(5, 11, 2), fps=25, flow_interval=interval).xy
     values = {finding.code: finding.to_dict()["values"] for finding in findings}
     assert values["tracks_cut"]["cuts"] == [5, 16]
-    assert np.array_equal(np.isfinite(xy[:, :, 0, 0]), np.eye(3).repeat((5, 11, 2), axis=0))
+    by_shot = np.eye(3)[[1, 0, 2]]  # the person of the longest shot is the main subject
+    assert np.array_equal(np.isfinite(xy[:, :, 0, 0]), by_shot.repeat((5, 11, 2), axis=0))
     assert "2 cuts end every track, the first before frame 5" in capsys.readouterr().err
 
 
@@ -71,7 +72,7 @@ def test_a_resumed_run_knows_the_earlier_cuts(model, tmp_path):
     write_video(clip := tmp_path / "clip.mp4", film(5, 20), 25)
     for _ in range(2):
         result = predictor.Predictor(model).run(Recording(clip), "clip", {0: tmp_path / "a"})
-        assert np.isfinite(result.tracks.xy[:, :, 0, 0]).sum(axis=0).tolist() == [5, 20]
+        assert np.isfinite(result.tracks.xy[:, :, 0, 0]).sum(axis=0).tolist() == [20, 5]
 
 
 def test_given_identities_outlast_cuts_and_a_long_film_reuses_numbers():

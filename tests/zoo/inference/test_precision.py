@@ -110,7 +110,7 @@ def test_a_prediction_ends_in_the_precision_in_which_it_began(model, clip, tmp_p
 
     def run(precision):
         with zoo.use_precision(precision):
-            recording = Recording(clip, model.preprocess)
+            recording = Recording(clip)
             return Predictor(model, "model", batch_size=4).run(recording, "clip", {0: file})
 
     whole = run(begun)

@@ -114,7 +114,7 @@ def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatc
     monkeypatch.setattr(VideoReader, "native_fps", 50.0)
     [overlay] = predict_to_files().drawn
     assert (len(VideoReader(overlay)), VideoReader(overlay).fps) == (LENGTH, 25)
-    assert len(list(overlay.parent.iterdir())) == 4  # with the table, its digest and source
+    assert len(list(overlay.parent.iterdir())) == 3  # with the table and its record
 
 
 @pytest.mark.slow

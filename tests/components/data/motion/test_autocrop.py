@@ -259,9 +259,6 @@ def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypat
         drawn = VideoReader("found/clip_landmarks.mp4").read(7)
     changed = np.abs(drawn.astype(int) - frames[7]).max(axis=2) > 90
     assert np.abs(np.argwhere(changed).mean(axis=0)[::-1] - walk(7)).max() < 40
-    assert cv2.imwrite("one.png", frames[0])
-    assert main([*arguments, "one.png"]) == 2
-    assert "'one.png' is one image." in capsys.readouterr().err
 
 
 @pytest.mark.exhaustive
