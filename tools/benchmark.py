@@ -14,6 +14,10 @@ alone, predict of one image, animate, steps of keypointgan_puppets, and the
 latency of zoo.LivePredictor. With --baseline, another checkout runs in turns
 with it, and with --peer another program.
 
+`jobs` is not part of `all` either, and takes about an hour. It times prepare,
+train, fit, predict and evaluate with their defaults, as commands and from
+Python, on a short clip and on one of ten times its length.
+
 `serve CONFIG` trains a config step by step on request, so that
 another program can be timed alternately with it. It reads the lines info, time
 N, flops, peak, quit; and answers each with a line of JSON.
@@ -59,6 +63,12 @@ COLUMNS: dict[str, Sequence[tuple[str, str, float, str]]] = {
         ("mib", "memory", 1, "{:.0f} MiB"),
         *RATIOS,
     ],
+    "jobs": [
+        ("seconds", "time", 1, "{:.1f} s"),
+        ("processor", "CPU time", 1, "{:.1f} s"),
+        ("mib", "memory", 1, "{:.0f} MiB"),
+        *RATIOS,
+    ],
     "training": [
         ("seconds_per_step", "step", 1, "{:.3f} s"),
         ("steps", "steps", 1, "{:.0f}"),
@@ -78,13 +88,16 @@ COLUMNS: dict[str, Sequence[tuple[str, str, float, str]]] = {
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    suites = ("all", "ops", "train", "infer", "zoo", "data", "commands", "serve")
+    suites = ("all", "ops", "train", "infer", "zoo", "data", "commands", "jobs", "serve")
     parser.add_argument(
         "suite", nargs="?", choices=suites, default="all", help="what to measure (default: all)"
     )
     parser.add_argument("config", nargs="?", metavar="CONFIG", help="for serve: a name or a file")
     parser.add_argument(
-        "--rounds", type=int, metavar="N", help="repetitions (default: 7; for commands: 3)"
+        "--rounds",
+        type=int,
+        metavar="N",
+        help="repetitions (default: 7; for commands: 3; for jobs: 1)",
     )
     parser.add_argument("--device", **DEVICE_OPTION)
     parser.add_argument(
@@ -128,7 +141,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="for commands: another program, with {video} for the file and with absolute paths",
     )
     parser.add_argument(
-        "--baseline", metavar="DIR", help="for commands: another checkout to compare with"
+        "--baseline", metavar="DIR", help="for commands and jobs: another checkout to compare with"
     )
 
 
@@ -154,15 +167,20 @@ def run(
         raise ValueError("--rounds, --threads and --batch must be at least 1.")
     if (suite == "serve") is (config is None) or (cfg_options and config is None):
         raise UsageError("CONFIG and --cfg-options belong to `benchmark.py serve CONFIG`.")
+    progress = partial(notice, passing=True)
+    if suite in ("commands", "jobs") and (device or batch or dtype or compile):
+        raise UsageError(
+            f"`benchmark.py {suite}` runs each command with its defaults. Leave out --device, "
+            "--batch, --dtype and --compile."
+        )
+    if suite == "jobs" and not (video or model or individuals or only_model or peer):
+        from tools.benchmarks.whole_jobs import measure_jobs
+
+        document = measure_jobs(rounds or 1, threads, baseline, progress)
+        return CommandResult(document, _format_tables(document))
     if suite == "commands":
-        if device or batch or dtype or compile:
-            raise UsageError(
-                "`benchmark.py commands` runs each command with its defaults. Leave out --device, "
-                "--batch, --dtype and --compile."
-            )
         from tools.benchmarks.whole_commands import measure_commands
 
-        progress = partial(notice, passing=True)
         document = measure_commands(
             *(rounds or 3, threads, video, model, baseline, progress),
             num_individuals=individuals,
@@ -235,10 +253,15 @@ def _measure(suite: str, rounds: int, setup: Setup) -> CommandResult:
 
 def _format_commands(document: dict[str, Any]) -> list[str]:
     video = "video: {name}, {frames} frames of {width} x {height}".format(**document["video"])
-    lines = [f"{video}; rounds: {document['rounds']}"]
+    head = f"{video}; rounds: {document['rounds']}"
+    return [head, *_format_tables(document), "", *document["notes"]]
+
+
+def _format_tables(document: dict[str, Any]) -> list[str]:
+    lines = []
     for group, columns in COLUMNS.items():
         rows = [[group, *(heading for _, heading, _, _ in columns)]]
-        for title, variants in document[group].items():
+        for title, variants in document.get(group, {}).items():
             for name, figures in variants.items():
                 row = [title if name == "current" else f"  {name}"]
                 for key, _, factor, template in columns:
@@ -247,7 +270,7 @@ def _format_commands(document: dict[str, Any]) -> list[str]:
                 rows.append(row)
         filled = [column for column in zip(*rows) if any(column[1:])]
         lines += ["", *format_table(list(zip(*filled)))] if filled else []
-    return [*lines, "", *document["notes"]]
+    return lines
 
 
 def main(argv: Sequence[str] | None = None) -> int:

@@ -71,14 +71,7 @@ def measure_commands(
         ZooError: a command failed.
     """
     programs = dict(map(_parse_peer, peers))
-    checkouts = {"current": Checkout(ROOT, threads)}
-    if baseline is not None:
-        if not Path(baseline, "zoo", "__main__.py").is_file():
-            raise FileNotFoundError(
-                f"the baseline '{baseline}' has no zoo/__main__.py. Give the folder of a checkout, "
-                "such as one from `git worktree add FOLDER COMMIT`."
-            )
-        checkouts["baseline"] = Checkout(Path(baseline).resolve(), threads)
+    checkouts = list_checkouts(threads, baseline)
     if video is not None and not (Path(video).is_file() or _list_videos(Path(video))):
         raise FileNotFoundError(f"the video '{video}' is not a file, nor a folder of videos.")
     current, model = checkouts["current"], model or FEW_LABEL_MODEL
@@ -156,6 +149,19 @@ def measure_commands(
         ]
     source = {"name": video or "generated", "frames": frames, "width": width, "height": height}
     return {"video": source, "rounds": rounds, **results, "notes": notes}
+
+
+def list_checkouts(threads: int | None, baseline: str | None) -> dict[str, Checkout]:
+    """Return the ``current`` one and any ``baseline``; raise FileNotFoundError if that is none."""
+    checkouts = {"current": Checkout(ROOT, threads)}
+    if baseline is not None:
+        if not Path(baseline, "zoo", "__main__.py").is_file():
+            raise FileNotFoundError(
+                f"the baseline '{baseline}' has no zoo/__main__.py. Give the folder of a checkout, "
+                "such as one from `git worktree add FOLDER COMMIT`."
+            )
+        checkouts["baseline"] = Checkout(Path(baseline).resolve(), threads)
+    return checkouts
 
 
 def run_in_turns(
