@@ -49,6 +49,7 @@ data = dict(
             ),
             num_landmarks=num_landmarks,
             max_frames=320,
+            dense_frames=110,
         ),
         image_size=image_size,
         rotation=rotation,

@@ -116,6 +116,21 @@ class Mask:
         bits = np.frombuffer(zlib.decompress(self._bits), np.uint8)
         return np.unpackbits(bits, count=math.prod(self._shape)).reshape(self._shape) > 0
 
+    @property
+    def box(self) -> Box:
+        """The box close around the subject; the window if the mask is empty."""
+        rows, columns = (np.flatnonzero(self.pixels.any(axis=axis)) for axis in (1, 0))
+        if not len(rows):
+            return self.window
+        scale = np.divide(self.window[2:], self._shape[::-1])
+        start, stop = np.array([columns[0], rows[0]]), np.array([columns[-1], rows[-1]]) + 1
+        return tuple(np.append(self.window[:2] + scale * start, scale * (stop - start)).tolist())
+
+    @property
+    def area(self) -> float:
+        """The subject's pixels of the frame."""
+        return float(self.pixels.mean() * self.window[2] * self.window[3])
+
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class SubjectTrack:

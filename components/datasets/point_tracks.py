@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from components.data.motion.keyframe_choice import select_spans
+from components.data.motion.keyframe_choice import choose_step, select_spans
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.data.map_style import MapStyleDataset
 from registry.framing import unwrap_dataset
@@ -45,6 +45,8 @@ class PointTracks(MapStyleDataset):
         max_frames: the most keyframes. Up to three frames are skipped between two of them. If that
             leaves too many, short spans are taken from all over the clips. ``data.train_size``
             limits only the keyframes that are learned, and not those that are followed.
+        dense_frames: frames are skipped as soon as there are more than these, since neighbouring
+            ones teach little more than one does; by default ``max_frames``.
 
     Attributes:
         pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
@@ -68,9 +70,11 @@ class PointTracks(MapStyleDataset):
         encoder: Encoder,
         num_landmarks: int,
         max_frames: int = 480,
+        dense_frames: int | None = None,
     ) -> None:
-        if min(num_landmarks, max_frames) < 1:
-            raise ValueError("num_landmarks and max_frames must be 1 or more.")
+        dense_frames = max_frames if dense_frames is None else min(dense_frames, max_frames)
+        if min(num_landmarks, dense_frames) < 1:
+            raise ValueError("num_landmarks, max_frames and dense_frames must be 1 or more.")
         if not {"features", "foreground"} <= set(encoder.fills):
             raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
         self.frame_dataset: Any = frame_dataset
@@ -80,7 +84,8 @@ class PointTracks(MapStyleDataset):
         self.skeleton: list[tuple[int, int]] = []
         self._encoder: Any = encoder
         self._clips = frame_dataset.clip_ranges()
-        self._keyframes = select_spans([len(frames) for _, frames in self._clips], max_frames)
+        lengths = [len(frames) for _, frames in self._clips]
+        self._keyframes = select_spans(lengths, max_frames, choose_step(sum(lengths), dense_frames))
         self._tracks = np.tile(np.array(PLACEHOLDER, np.float32), (len(self), num_landmarks, 1))
 
     def __len__(self) -> int:

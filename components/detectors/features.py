@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from components.data.subjects.find import POINTING_HINT
 from components.data.subjects.footage import Footage
@@ -13,7 +13,9 @@ from components.data.subjects.tracks import describe_tracks, jumps_often, link_m
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Mask, Prompt, Subjects
-from registry.type_aliases import Array
+
+if TYPE_CHECKING:
+    from components.data.subjects.outlines import Redraw
 
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
 NUM_PATCHES = 576  # of a whole frame
@@ -62,8 +64,12 @@ class Features:
         Raises:
             ConfigError: the weights are not cached, and cannot be downloaded.
         """
+        return self.find_outlined(footage)
+
+    def find_outlined(self, footage: Footage, redraw: Redraw | None = None) -> Subjects:
+        """Return what `find` does; `redraw` makes the outlines in place of GrabCut."""
         # these import torch, which a static camera does not need
-        from components.data.subjects.outlines import draw_outlines
+        from components.data.subjects.outlines import draw_outlines, snap_to_colours
         from components.data.subjects.propagation import propagate_masks
 
         backbone = self._backbone
@@ -72,7 +78,7 @@ class Features:
         is_known = footage.prompt is not None or coarse.motion >= MIN_MOTION
         key_masks: list[Mask | None] = []
         if is_known or coarse.salience >= MIN_SALIENCE:
-            key_masks = draw_outlines(backbone, keyframes, coarse.scores, self.redraw)
+            key_masks = draw_outlines(backbone, keyframes, coarse.scores, redraw or snap_to_colours)
         tracks = []
         if any(key_masks):
             tracks = link_masks(propagate_masks(footage, keyframes, key_masks), footage)
@@ -103,16 +109,6 @@ class Features:
         images = [keyframe.image for keyframe in keyframes]
         classifier = PatchClassifier(self._backbone, images, NUM_PATCHES, "looking for the subject")
         return find_coarse_masks(classifier, keyframes, prompt)
-
-    def redraw(self, image: Array, scores: Array) -> Array:
-        """Return the subject's mask in a close look at a keyframe.
-
-        Shapes:
-            (h, w, 3) uint8 RGB, (h, w) with about 1 on the subject -> bool, of any size
-        """
-        from components.data.subjects.outlines import snap_to_colours
-
-        return snap_to_colours(image, scores)
 
     @cached_property
     def _backbone(self) -> Any:

@@ -20,6 +20,7 @@ from components.data.motion.crop_boxes import track_boxes
 from components.data.motion.crop_notes import (
     LABELS_HINT,
     MOVING_CAMERA_NOTE,
+    NOTHING_MOVES,
     UNSTEADY_NOTE,
     WHOLE_MASKS_HINT,
     describe_disturbances,
@@ -63,7 +64,6 @@ STAYS_IN_PLACE = Finding(
     + WHOLE_MASKS_HINT,
     "info",
 )
-NOTHING_MOVES = Finding("nothing_moves", "nothing moves in it, so the whole image is used.", "info")
 
 
 @dataclass

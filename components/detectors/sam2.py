@@ -19,7 +19,7 @@ MIN_AGREEMENT = 0.5  # IoU with the outline by colours, below which SAM 2 has dr
 
 
 @DETECTORS.register_module("detectors/sam2")
-class Sam2(Features):
+class Sam2:
     """Finds the subject as ``detectors/features`` does; SAM 2 then draws it in each keyframe.
 
     This is slower, and meant for sharper masks. SAM 2 has learned from labelled masks, so a model
@@ -36,7 +36,8 @@ class Sam2(Features):
     Source: none
     """
 
-    input_size: int | None = None
+    fetches_weights = True
+    follows_prompt = True
 
     def __init__(
         self,
@@ -48,7 +49,7 @@ class Sam2(Features):
         segmenter: str = SAM2_TINY,
         input_size: int | None = None,
     ) -> None:
-        super().__init__(name=name, weights=weights, layers=layers, interval=interval)
+        self._features = Features(name=name, weights=weights, layers=layers, interval=interval)
         self.input_size = check_input_size(input_size)
         self.segmenter = segmenter
 
@@ -59,11 +60,14 @@ class Sam2(Features):
             ConfigError: any weights are not cached, and cannot be downloaded.
         """
         _ = self._segmenter  # a failed download is reported before the long search
-        return replace(super().find(footage), supervision="SAM 2")
+        return replace(self._features.find_outlined(footage, self._redraw), supervision="SAM 2")
 
-    def redraw(self, image: Array, scores: Array) -> Array:
+    def _redraw(self, image: Array, scores: Array) -> Array:
         """Return the one of SAM 2's masks that agrees best with the outline by colours."""
-        mask, agreement = self._segmenter.redraw(image, by_colours := super().redraw(image, scores))
+        from components.data.subjects.outlines import snap_to_colours  # this imports torch
+
+        by_colours = snap_to_colours(image, scores)
+        mask, agreement = self._segmenter.redraw(image, by_colours)
         return mask if agreement >= MIN_AGREEMENT else by_colours
 
     @cached_property

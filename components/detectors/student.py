@@ -16,10 +16,11 @@ import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.keyframe_choice import sample_evenly, select_spans
-from components.data.students.stretches import find_unsure
-from components.data.subjects.find import STUDENT_FINDER, TRACKED_FINDER
+from components.data.students.stretches import drop_unsupported, find_unsure
+from components.data.subjects.find import STUDENT_FINDER
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe, read_chosen
+from components.data.subjects.routing import route
 from components.data.subjects.shot_search import ShotSearch
 from components.data.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
 from components.data.subjects.tracks import describe_missing, link_masks
@@ -54,13 +55,15 @@ class _CannotFollow(Exception):
 
 
 @DETECTORS.register_module("detectors/student")
-class Student(Tracked):
+class Student:
     """Trains a small network on a few of SAM 2's masks, and lets it find the subject in each frame.
 
     The first masks follow from the user's prompts, or from the subject that ``detectors/tracked``
     would choose in the longest shot. In each further round, the student says where the subject is,
     and SAM 2 draws it in short spans: from all over the recording, and where the student is unsure.
-    One subject is thus kept across cuts and absences. MobileNetV4 is downloaded once (15 MB).
+    A mask is taught only if it agrees with the earlier ones in colour, size and motion, and what
+    is seen beside it becomes a counter-example. One subject is thus kept across cuts and absences.
+    MobileNetV4 is downloaded once (15 MB).
 
     It leaves to ``detectors/tracked`` a short recording, photographs, and what that leaves to
     ``detectors/motion``. With a note, it also does so for several subjects, and if the student
@@ -79,6 +82,10 @@ class Student(Tracked):
     Source: none
     """
 
+    fetches_weights = True
+    follows_prompt = True
+    follows_selection = True
+
     def __init__(
         self,
         *,
@@ -93,7 +100,7 @@ class Student(Tracked):
         frames_per_round: int = 16,
         max_rounds: int = 7,
     ) -> None:
-        super().__init__(
+        self._tracked = Tracked(
             detector=detector,
             segmenter=segmenter,
             classes=classes,
@@ -103,6 +110,7 @@ class Student(Tracked):
         )
         if min(frames_per_round, max_rounds) < 1:
             raise ValueError("frames_per_round and max_rounds must be 1 or more.")
+        self.classes, self.candidates = classes, self._tracked.candidates
         self.min_seconds = min_seconds
         self.config = config
         self.frames_per_round = frames_per_round
@@ -114,21 +122,20 @@ class Student(Tracked):
         Raises:
             ConfigError, ValueError: as for ``detectors/tracked``.
         """
-        found = super().find(footage)
-        return replace(found, finder=found.finder or TRACKED_FINDER)
+        tracked = self._tracked
+        return route(footage, tracked.static, tracked.moving, tracked, self)
 
-    def _follow(self, footage: Footage, survey: Survey, static: Subjects | None) -> Subjects:
+    def follow(self, footage: Footage, survey: Survey) -> Subjects:
+        """Return what a student finds; no tracks if the recording is short, or with a reason."""
         is_short = footage.num_frames <= self.min_seconds * footage.fps
         if is_short or footage.camera.takes_photographs:
-            return super()._follow(footage, survey, static)
+            return Subjects()
         try:
             return self._follow_with_student(footage, survey)
         except _CannotFollow as error:
-            reason = str(error)
-        note = Finding("student_unavailable", FALLBACK, "note", reason=reason)
+            note = Finding("student_unavailable", FALLBACK, "note", reason=str(error))
         write_line(f"{footage.path or 'the recording'}: {note}")  # before the wait, not after it
-        found = super()._follow(footage, survey, static)
-        return replace(found, notes=[note, *found.notes])
+        return Subjects(notes=[note])
 
     def _follow_with_student(self, footage: Footage, survey: Survey) -> Subjects:
         from components.data.students.lessons import Lessons  # these import torch
@@ -144,7 +151,7 @@ class Student(Tracked):
         search = ShotSearch(footage, survey, None, lambda: None)
         candidate, starts = _choose_starts(footage, survey, search, keyframes, shots)
         detect = partial(_detect, survey, candidate.label)
-        lessons = Lessons(keyframes, step, partial(self._get_segmenter, footage), detect)
+        lessons = Lessons(keyframes, step, lambda: self._tracked.network, detect)
 
         def begin() -> None:
             for prompts in starts:
@@ -238,6 +245,8 @@ def _find_in_all_frames(observer: Observer, footage: Footage, candidate: Candida
     for t, found in enumerate(Follower(observer).follow(frames)):
         masks.append(found and Mask(found.mask, found.window))
         presence[t] = found.presence if found else 0
+    presence = drop_unsupported(presence, footage.fps)
+    masks = [mask if each else None for mask, each in zip(masks, presence)]
     selection = footage.selection
     subject = next(iter(selection.prompts or selection.numbers), 1)
     tracks = []

@@ -1,24 +1,22 @@
-"""The default subject finder: DETR names the subjects, and SAM 2 follows them."""
+"""A subject finder for any footage: DETR names the subjects, and SAM 2 follows them."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Any
-
-import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, follow_boxes
 from components.data.subjects.choice_checks import describe_unclear_choice
-from components.data.subjects.find import BOX_HINT, POINTING_HINT, select_tracks
+from components.data.subjects.find import BOX_HINT, POINTING_HINT, TRACKED_FINDER
 from components.data.subjects.following import measure_stability
 from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import MAX_DENSE_KEYFRAMES, Keyframe, read_keyframes
-from components.data.subjects.network_use import announce_network
+from components.data.subjects.keyframes import Keyframe, read_keyframes
+from components.data.subjects.routing import route
 from components.data.subjects.shot_search import ShotSearch
-from components.data.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
+from components.data.subjects.survey import Survey
 from components.data.subjects.tracks import (
     describe_brief,
     describe_pieces,
@@ -26,7 +24,8 @@ from components.data.subjects.tracks import (
     jumps_often,
     link_masks,
 )
-from components.detectors.auto import Auto, is_tiny
+from components.detectors.features import Features
+from components.detectors.motion import Motion
 from components.detectors.sam2 import SAM2_TINY, check_input_size
 from registry.findings import Finding
 from registry.roles import DETECTORS
@@ -35,12 +34,6 @@ from registry.subjects import UNKNOWN, Box, Candidate, Subjects, SubjectTrack
 
 DETR = "hf:facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
 ANIMALS = ("bird", "cat", "dog", "horse", "sheep", "cow", "elephant", "bear", "zebra", "giraffe")
-MIN_COLOUR = 2.0  # grey levels by which the hue varies over a frame; a lab's camera has none
-# Lengths of what moves before a static camera, as shares of the frame's shorter side.
-SMALL_LENGTH = 0.3  # below it, no network is asked
-LARGE_LENGTH = 0.7  # above it, a subject hides its own background
-MAX_TRACKS_PER_SECOND = 2  # more may be fragments of one body, such as a speaker's hands
-LENGTH_PERCENTILE = 90
 MAX_LISTED_SHOTS = 3
 
 
@@ -64,9 +57,8 @@ class Tracked:
         classes: those of the detector that can be subjects.
         interval: seconds between keyframes.
         max_interval: the same in a recording that would have more than 200.
-        input_size: side of SAM 2's input, a multiple of 32; by default 448. A recording so long
-            that it gets ``max_interval`` is followed in bfloat16, or at 384 if the device is slow
-            at that.
+        input_size: side of SAM 2's input, a multiple of 32; by default 448 on a device that is
+            fast at bfloat16, and otherwise 384.
 
     Shapes:
         frames (H, W, 3) uint8 RGB -> Subjects
@@ -95,9 +87,7 @@ class Tracked:
         self.interval = interval
         self.max_interval = max_interval
         self.input_size = check_input_size(input_size)
-        self._label_free: Any = Auto()
-        self.candidates = self._label_free.candidates
-        self._segmenters: dict[bool, Any] = {}
+        self.moving, self.static = self.candidates = Features(), Motion()
 
     def find(self, footage: Footage) -> Subjects:
         """Return the selected subjects, with a track for each shot and each time in view.
@@ -106,54 +96,33 @@ class Tracked:
             ConfigError: the recording needs a network whose weights are unavailable.
             ValueError: no subject has the chosen number or class.
         """
-        selection = footage.selection
-        static = None if selection.labels else self._label_free.find_static(footage)
-        if static and _needs_no_network(static, footage) and not _list_learned(footage):
-            return self._find_without_labels(footage, static)
-        announce_network()
-        suggest = self._label_free.moving.suggest
-        survey = Survey(self._detector, suggest, partial(self._measure_stability, footage))
-        if static and self._keeps_static(static, footage, survey):
-            return self._find_without_labels(footage, static)
-        return self._follow(footage, survey, static)
+        return route(footage, self.static, self.moving, self)
 
-    def _follow(self, footage: Footage, survey: Survey, static: Subjects | None) -> Subjects:
-        """Return the subjects that the networks find; without any, those of a static camera."""
+    def start_survey(self) -> Survey:
+        """Return what names the subjects of one recording; this loads the detector."""
+        return Survey(self._detector, self.moving.suggest, self._measure_stability)
+
+    def follow(self, footage: Footage, survey: Survey, must_find: bool) -> Subjects:
+        """Return the subjects that the networks find in all keyframes.
+
+        Raises:
+            ValueError: no subject has the chosen number or class; unless there is none at all,
+                and `must_find` is false.
+        """
         keyframes = read_keyframes(footage, self.interval, self.max_interval)
         with progress_bar(len(keyframes), "drawing the subject", "keyframes") as progress:
-            search = ShotSearch(footage, survey, self._get_segmenter(footage), progress.update)
+            search = ShotSearch(footage, survey, self.network, progress.update)
             search.search_all(keyframes)
-        if search.candidates or static is None:
+        if search.candidates or must_find:
             search.check_selection()
-        found = _to_subjects(search, keyframes, footage)
-        return found if found.tracks or static is None else select_tracks(static, footage)
+        return replace(_to_subjects(search, keyframes, footage), finder=TRACKED_FINDER)
 
-    def _keeps_static(self, static: Subjects, footage: Footage, survey: Survey) -> bool:
-        """Return whether the answer for a static camera stands, by a few keyframes.
+    @cached_property
+    def network(self) -> Any:
+        """SAM 2, as a ``VideoSegmenter``."""
+        from components.layers.pretrained.video_segmenter import VideoSegmenter
 
-        All keyframes of an hour in a laboratory would take gigabytes.
-        """
-        is_laboratory = _needs_no_network(static, footage)
-        hides_background = static.tracks and _measure_length(static, footage) >= LARGE_LENGTH
-        if not is_laboratory and (static.doubt or hides_background):
-            return False
-        learned = _list_learned(footage)
-        count = NUM_CUE_FRAMES if learned else NUM_FRAMES
-        sample = read_keyframes(footage, self.interval, self.max_interval, count)
-        if learned and survey.find_class(sample, learned):
-            return False
-        if is_laboratory:
-            return True
-        if static.tracks:
-            return not survey.knows_subject(sample)
-        # Over a plain floor, a panning camera looks static, and motion then has no answer to lose.
-        return not survey.knows_subject(sample, share=0)
-
-    def _find_without_labels(self, footage: Footage, static: Subjects) -> Subjects:
-        return select_tracks(self._label_free.improve(static, footage), footage)
-
-    def _measure_stability(self, footage: Footage, keyframe: Keyframe, box: Box) -> float:
-        return measure_stability(self._get_segmenter(footage), keyframe, box)
+        return VideoSegmenter(self.segmenter, self.input_size)
 
     @cached_property
     def _detector(self) -> Any:
@@ -161,43 +130,8 @@ class Tracked:
 
         return ObjectDetector(self.detector, self.classes)
 
-    def _get_segmenter(self, footage: Footage) -> Any:
-        from components.layers.pretrained.video_segmenter import VideoSegmenter
-
-        is_long = footage.num_frames >= MAX_DENSE_KEYFRAMES * self.max_interval * footage.fps
-        fast = is_long and not footage.camera.takes_photographs
-        if fast not in self._segmenters:
-            self._segmenters[fast] = VideoSegmenter(self.segmenter, self.input_size, fast)
-        return self._segmenters[fast]
-
-
-def _list_learned(footage: Footage) -> list[str]:
-    """Return the detector's classes that a model has learned, unless the user has chosen."""
-    selection = footage.selection
-    return [] if selection else [each for each in selection.learned_labels if each != UNKNOWN]
-
-
-def _needs_no_network(static: Subjects, footage: Footage) -> bool:
-    """Return whether a static camera's recording is like a laboratory's, or has too few pixels."""
-    seconds = max(footage.num_frames / footage.fps, 1)
-    is_steady = len(static.tracks) <= MAX_TRACKS_PER_SECOND * seconds
-    has_small_subjects = is_steady and _measure_length(static, footage) < SMALL_LENGTH
-    return has_small_subjects or _is_monochrome(footage) or is_tiny(footage)
-
-
-def _measure_length(static: Subjects | None, footage: Footage) -> float:
-    """Return the length of the longest subject that motion shows; infinite without a sure one."""
-    if static is None or static.doubt or not static.tracks:
-        return np.inf
-    lengths = np.concatenate([track.boxes[:, 2:].max(axis=1) for track in static.tracks])
-    side = min(footage.picture_samples.shape[1:3]) * footage.small.scale
-    return float(np.nanpercentile(lengths, LENGTH_PERCENTILE) / side)
-
-
-def _is_monochrome(footage: Footage) -> bool:
-    frame = footage.picture_samples[len(footage.picture_samples) // 2].astype(np.float32)
-    hues = frame - frame.mean(axis=-1, keepdims=True)
-    return bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
+    def _measure_stability(self, keyframe: Keyframe, box: Box) -> float:
+        return measure_stability(self.network, keyframe, box)
 
 
 def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Footage) -> Subjects:

@@ -22,6 +22,7 @@ MOVING_CAMERA_NOTE = Finding(
     "with a moving camera, motion alone often misses the subject. " + FEATURES_HINT,
     "info",
 )
+NOTHING_MOVES = Finding("nothing_moves", "nothing moves in it, so the whole image is used.", "info")
 UNSTEADY_NOTE = Finding(
     "unsteady_image",
     "much of the image changes, as when the camera moves or the subject is very close, so the "

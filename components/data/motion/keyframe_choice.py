@@ -24,6 +24,11 @@ def sample_evenly(frames: Sequence[T], count: int) -> list[T]:
     return [frames[index] for index in indices]
 
 
+def choose_step(num_frames: int, count: int) -> int:
+    """Return the step that leaves ``count`` keyframes, or the longest that the flow can follow."""
+    return min(math.ceil(num_frames / count), MAX_KEYFRAME_STEP)
+
+
 def select_spans(
     lengths: Sequence[int],
     max_frames: int,
@@ -35,7 +40,7 @@ def select_spans(
     They are ``step`` frames apart; by default as near as fits, and near enough for the optical
     flow. If that leaves too many, short spans of them are taken from all over the clips.
     """
-    step = step or min(math.ceil(sum(lengths) / max_frames), MAX_KEYFRAME_STEP)
+    step = step or choose_step(sum(lengths), max_frames)
     frames = [(clip, t) for clip, length in enumerate(lengths) for t in range(0, length, step)]
     if len(frames) <= max_frames:
         return frames
@@ -48,7 +53,7 @@ def select_spans(
 def select_around(lengths: Array, labelled: Sequence[FrameId], count: int) -> list[FrameId]:
     """Return the labelled frames and up to ``count`` others around them, in the order of time."""
     clips = {clip for clip, _ in labelled}
-    step = min(math.ceil(sum(lengths[clip] for clip in clips) / count), MAX_KEYFRAME_STEP)
+    step = choose_step(sum(lengths[clip] for clip in clips), count)
     candidates = []
     for clip in clips:
         times = [t for other, t in labelled if other == clip]

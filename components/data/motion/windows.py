@@ -130,13 +130,11 @@ def draw_mask(mask: Mask, window: Sequence[float], size: Sequence[int]) -> Array
     return np.asarray(move_window(mask.pixels, mask.window, window, size) >= 0.5)
 
 
-def remove_specks(pixels: Array) -> Array:
+def remove_specks(pixels: Array, min_share: float = MIN_PART_AREA) -> Array:
     """Return a mask (h, w) bool without the parts that are far smaller than its largest."""
     _, parts, statistics, _ = cv2.connectedComponentsWithStats(pixels.astype(np.uint8))
     areas = statistics[:, cv2.CC_STAT_AREA]
-    return np.asarray(
-        pixels & (areas[parts.astype(int)] >= MIN_PART_AREA * areas[1:].max(initial=0))
-    )
+    return np.asarray(pixels & (areas[parts.astype(int)] >= min_share * areas[1:].max(initial=0)))
 
 
 def mask_box(pixels: Array, window: Sequence[float]) -> Box | None:

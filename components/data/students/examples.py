@@ -33,6 +33,7 @@ class Example:
         share: the subject's length over the image's longer side, if that is a whole frame in
             which nothing else is a subject; otherwise 0. Only from such a frame can the student
             learn what to leave alone.
+        rivals: the boxes of other things in the image, which might be taken for the subject.
     """
 
     jpeg: Array
@@ -40,18 +41,21 @@ class Example:
     box: Box
     points: Array
     share: float
+    rivals: Sequence[Box] = ()
 
     def measure_slenderness(self) -> float:
         """Return the subject's length over the square root of its area."""
-        area = self._decode_mask().sum() / WHITE
+        area = cv2.sumElems(self.decode_mask())[0] / WHITE
         return float(max(self.box[2:]) / np.sqrt(area))
 
     def decode(self) -> Array:
         """Return the image (h, w, 4) uint8: RGB, and the mask from 0 to 255."""
-        image = np.asarray(cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR))
-        return np.dstack((image, self._decode_mask()))
+        image = cv2.cvtColor(cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR), cv2.COLOR_RGB2RGBA)
+        image[..., 3] = self.decode_mask()
+        return np.asarray(image)
 
-    def _decode_mask(self) -> Array:
+    def decode_mask(self) -> Array:
+        """Return the mask (h, w) uint8, from 0 to 255."""
         return np.asarray(cv2.imdecode(self.png, cv2.IMREAD_GRAYSCALE))
 
 
@@ -61,6 +65,7 @@ def make_example(
     window: Sequence[float],
     points: Array | None = None,
     shows_all: bool = True,
+    rivals: Sequence[Box] = (),
 ) -> Example | None:
     """Return the example of a frame; None if its mask is empty.
 
@@ -70,6 +75,7 @@ def make_example(
         window: the box of the frame over which the mask is stretched.
         points: (K, 3) as in `Example`, in pixels of the frame. By default, the mask's centroid.
         shows_all: whether the frame is whole, and nothing else in it is a subject.
+        rivals: as in `Example`, in pixels of the frame.
     """
     if (box := mask_box(mask >= 0.5, window)) is None:
         return None
@@ -89,7 +95,8 @@ def make_example(
     jpeg = cv2.imencode(".jpg", image, JPEG_OPTIONS)[1]
     png = cv2.imencode(".png", np.rint(WHITE * shares).astype(np.uint8))[1]
     share = max(box[2:]) / max(new_size) if shows_all else 0.0
-    return Example(jpeg, png, box, points.astype(np.float32), share)
+    scaled = (scale * np.array(rivals)).tolist()
+    return Example(jpeg, png, box, points.astype(np.float32), share, scaled)
 
 
 def save_examples(file: Path, examples: Sequence[Example]) -> None:
@@ -101,6 +108,8 @@ def save_examples(file: Path, examples: Sequence[Example]) -> None:
     }
     for index, example in enumerate(examples):
         arrays |= {f"jpeg_{index}": example.jpeg, f"png_{index}": example.png}
+        if example.rivals:
+            arrays[f"rivals_{index}"] = np.array(example.rivals)
     with atomic_write(file) as temporary, temporary.open("wb") as stream:
         np.savez(stream, **arrays)
 
@@ -113,7 +122,9 @@ def load_examples(file: Path) -> list[Example]:
     """
     with np.load(file) as arrays:
         rows = zip(arrays["boxes"].tolist(), arrays["points"], arrays["shares"].tolist())
-        return [
-            Example(arrays[f"jpeg_{index}"], arrays[f"png_{index}"], tuple(box), points, share)
-            for index, (box, points, share) in enumerate(rows)
-        ]
+        examples = []
+        for index, (box, points, share) in enumerate(rows):
+            jpeg, png = arrays[f"jpeg_{index}"], arrays[f"png_{index}"]
+            rivals = np.asarray(arrays.get(f"rivals_{index}", ())).tolist()
+            examples.append(Example(jpeg, png, tuple(box), points, share, rivals))
+        return examples

@@ -124,14 +124,17 @@ class Observer:
 
     def search(self, frame: Array) -> Sighting | None:
         """Return the likeliest sighting in a whole frame, however unsure it is."""
+        return max(self.list_candidates(frame), key=lambda each: each.presence, default=None)
+
+    def list_candidates(self, frame: Array) -> list[Sighting]:
+        """Return the few things in a whole frame that are most like the subject; some repeat."""
         windows = iter(self._list_search_windows(frame.shape[1::-1]))
         hints: list[Sighting] = []
         while batch := list(islice(windows, SEARCH_BATCH_SIZE)):
             hints += filter(None, self._look_at_all(frame, batch))
         hints.sort(key=lambda hint: -hint.presence)
         places = (self._fit_window(frame, hint) for hint in hints[:NUM_SEARCH_CANDIDATES])
-        sightings = filter(None, (self.look_closely(frame, place) for place in places))
-        return max(sightings, key=lambda each: each.presence, default=None)
+        return list(filter(None, (self.look_closely(frame, place) for place in places)))
 
     def _fit_window(self, frame: Array, found: Sighting, earlier_side: float | None = None) -> Crop:
         """Return the window around a subject's box; its side moves slowly from an earlier one."""
@@ -143,7 +146,7 @@ class Observer:
     def _measure_side(self, found: Sighting) -> float:
         """Return the side in pixels of the window in which the student has learned such a mask."""
         # By the length alone, a lost tail would shrink the window, which would lose more of it.
-        root_of_area = found.window[2] * math.sqrt(found.mask.mean())
+        root_of_area = found.window[2] * math.sqrt(_measure_share(found.mask))
         return max(self._window_scale * max(found.box[2:]), self._area_scale * root_of_area)
 
     def _get_least_side(self, frame: Array) -> float:
@@ -266,12 +269,18 @@ class Follower:
 def _to_sighting(
     window: Crop, mask: Array, points: Array, presence: float, frame_size: Sequence[int]
 ) -> Sighting | None:
+    if _measure_share(mask) < MIN_AREA:  # as in most windows of a search
+        return None
     mask = _keep_main_part(mask & inside_frame(window, frame_size, mask.shape))
     box = mask_box(mask, window)
-    if box is None or mask.mean() < MIN_AREA:
+    if box is None or _measure_share(mask) < MIN_AREA:
         return None
     points[:, :2] = to_pixels(points[:, :2], fit_affine((0, 0), crop=window))
     return Sighting(window, mask, box, points, presence)
+
+
+def _measure_share(mask: Array) -> float:
+    return float(np.count_nonzero(mask) / mask.size)  # ten times as fast as the mean
 
 
 def _is_settled(found: Sighting, fitting: Crop) -> bool:
@@ -293,7 +302,7 @@ def _keep_main_part(mask: Array) -> Array:
     ends = starts + statistics[1:, 2:4]
     gaps = np.maximum(starts - ends[main], starts[main] - ends).max(axis=1) / len(mask)
     is_kept = (gaps <= 0) | ((gaps <= MAX_PART_GAP) & (areas >= MIN_PART_AREA * areas[main]))
-    return np.asarray(np.append(False, is_kept)[parts.astype(int)])
+    return np.asarray(np.append(False, is_kept).take(parts))
 
 
 def _spread_centers(length: int, side: float) -> list[float]:

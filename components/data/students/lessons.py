@@ -1,27 +1,33 @@
 """Choose where a teacher draws the subject next, by what its student sees in the keyframes.
 
-A *lesson* is a short span of keyframes. It begins where the student is sure of the subject, so the
-teacher is never sent after somebody else, and it leads into the frames of which the student is not.
+A *lesson* is a short span of keyframes. It begins where the student is sure of the subject, and
+leads into the frames of which it is not. A teacher draws whatever it is pointed at, so its consent
+proves nothing, and one wrong lesson would make the student surer of its mistake. Every mask must
+therefore agree with those that descend from the user's choice. Whatever else the student or the
+detector sees beside such a mask is a *rival*, which the student learns to leave alone.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain, islice
+from itertools import chain, islice, pairwise
 from typing import Any
 
 import cv2
 import numpy as np
 
 from components.data.motion.keyframe_choice import order_by_distance
-from components.data.motion.windows import draw_mask, window_affine
-from components.data.students.examples import Example, make_example
+from components.data.motion.windows import box_centers, draw_mask, share_inside, window_affine
+from components.data.students.examples import WHITE, Example, make_example
 from components.data.students.following import Follower, Observer, Sighting
+from components.data.subjects.appearance import Appearance, View
 from components.data.subjects.following import follow_subject
 from components.data.subjects.keyframes import Keyframe
 from components.data.subjects.survey import is_same_subject, measure_overlap
+from components.data.subjects.tracks import MAX_LEAP
 from registry.subjects import Box, Mask, Prompt
+from registry.type_aliases import Array
 
 SPREAD_LENGTH = 2  # keyframes of a lesson that only adds another part of the recording
 UNSURE_LENGTH = 4  # and of one that leads into an unsure stretch
@@ -29,6 +35,9 @@ MAX_UNSURE_SHARE = 0.6  # of a round's keyframes
 PROMPT_GROWTH = 0.03  # of the student's box to each side, since it may lack a thin part
 MIN_AGREEMENT = 0.5  # IoU of student and teacher where a lesson begins
 MAX_AREA_JUMP = 2.5  # from one keyframe to the next; after more, the teacher may have slipped
+MAX_SIZE_RATIO = 2.0  # of a new length of the subject, to the nearest that was taught
+MAX_RIVAL_OVERLAP = 0.5  # of either box within the other; with more, it may be the subject
+SEARCH_INTERVAL = 4  # keyframes; a search costs as much as following through a hundred
 NO_PATIENCE = 0
 
 
@@ -79,29 +88,58 @@ class Lessons:
         start = prompts[0].frame
         earlier = list(islice(self._walk(start, -1), 1, (length + 1) // 2))
         later = list(islice(self._walk(start, 1), length - len(earlier)))
-        self._teach([*reversed(earlier), *later], prompts)
+        span = [*reversed(earlier), *later]
+        self._teach(self._draw(span, prompts))  # the user's own prompt needs no guards
+        self.course.asked += [keyframe.number for keyframe in span]
 
     def assess(self, observer: Observer) -> dict[int, Sighting]:
         """Return what the student sees in the keyframes, in pixels of their images, by number."""
-        follower = Follower(observer)
-        sightings = {each.number: follower.find(each.image()) for each in self.keyframes}
-        return {number: found for number, found in sightings.items() if found}
+        follower = Follower(observer, search_interval=SEARCH_INTERVAL)
+        sightings = follower.follow(each.image() for each in self.keyframes)
+        return {each.number: found for each, found in zip(self.keyframes, sightings) if found}
 
-    def give(self, sightings: Mapping[int, Sighting], count: int) -> Iterator[int]:
+    def give(self, observer: Observer, count: int) -> Iterator[int]:
         """Show the teacher ``count`` keyframes, and yield how many each lesson has taken."""
-        sure = {t for t, found in sightings.items() if found.is_sure}
+        sightings = self.assess(observer)
+        sure = self._select_agreeing(sightings)
         unsure = self._plan_unsure(sure, round(MAX_UNSURE_SHARE * count))
         for span in chain(unsure, self._plan_spread(sure)):
             span = span[:count]
             found = sightings[span[0].number]
             if (box := self._choose_box(span[0], found)) is None:
                 span = span[:1]
-                self.course.asked.append(span[0].number)
             else:
-                self._teach(span, _to_prompts(span[0], found, box), found)
+                self._teach(self._draw_agreeing(span, found, box), observer)
+            self.course.asked += [keyframe.number for keyframe in span]
             yield len(span)
             if not (count := count - len(span)):
                 return
+
+    def _select_agreeing(self, sightings: Mapping[int, Sighting]) -> set[int]:
+        """Return the keyframes with a sure sighting that agrees with what has been taught.
+
+        It does if it has the colours and about the size of a taught mask, or if it continues
+        another sighting that agrees. So the light and the distance may change, but only by degrees.
+        """
+        taught = [
+            (keyframe, Mask(example.decode_mask() > WHITE / 2, keyframe.window))
+            for keyframe, example in zip(map(self._get, self.course.taught), self.course.examples)
+        ]
+        appearance = Appearance(taught)
+        lengths = np.array([max(mask.box[2:]) for _, mask in taught])
+        views = {t: _to_view(self._get(t), each) for t, each in sightings.items() if each.is_sure}
+        agreeing = {
+            t
+            for t, view in views.items()
+            if _measure_ratio(max(view[1].box[2:]), lengths).min() <= MAX_SIZE_RATIO
+            and appearance.matches(view)
+        }
+        for direction in (1, -1):
+            for last, t in pairwise(sorted(views)[::direction]):
+                is_next = last in agreeing and self._are_neighbours(views[last][0], views[t][0])
+                if is_next and t not in agreeing and _continues(views[last], views[t]):
+                    agreeing.add(t)
+        return agreeing
 
     def _choose_box(self, keyframe: Keyframe, found: Sighting) -> Box | None:
         """Return the box with which a lesson begins; None if the sighting may be only a part.
@@ -144,31 +182,50 @@ class Lessons:
         index = self._indices[number]
         last = self.keyframes[index]
         for keyframe in self.keyframes[index::direction]:
-            if abs(keyframe.number - last.number) > self._max_step or keyframe.shot != last.shot:
+            if not self._are_neighbours(last, keyframe):
                 return
             yield (last := keyframe)
 
-    def _teach(
-        self, span: Sequence[Keyframe], prompts: Sequence[Prompt], seen: Sighting | None = None
-    ) -> None:
-        """Add the teacher's masks of a span; none if it contradicts what the student has seen."""
-        course = self.course
-        course.asked += [keyframe.number for keyframe in span]
-        last_area = None
+    def _are_neighbours(self, keyframe: Keyframe, other: Keyframe) -> bool:
+        return abs(keyframe.number - other.number) <= self._max_step and keyframe.shot == other.shot
+
+    def _get(self, number: int) -> Keyframe:
+        return self.keyframes[self._indices[number]]
+
+    def _draw(self, span: Sequence[Keyframe], prompts: Sequence[Prompt]) -> Iterator[View]:
+        """Yield the teacher's masks of a span, the prompted one first."""
         for number, mask in follow_subject(self._get_segmenter(), span, prompts, NO_PATIENCE):
-            if mask is None:
+            if mask is not None:
+                yield self._get(number), mask
+
+    def _draw_agreeing(self, span: Sequence[Keyframe], found: Sighting, box: Box) -> Iterator[View]:
+        """Yield the teacher's masks from a sighting on, until one may show something else."""
+        last = _to_view(span[0], found)
+        for view in self._draw(span, _to_prompts(span[0], found, box)):
+            is_first = view[0] is span[0]
+            if not (_covers(last[1], view[1]) if is_first else _continues(last, view)):
+                return
+            yield (last := view)
+
+    def _teach(self, views: Iterable[View], observer: Observer | None = None) -> None:
+        """Add the masks of one lesson as examples, each with its rivals."""
+        for index, (keyframe, mask) in enumerate(views):
+            if keyframe.number in self.course.taught:
                 continue
-            keyframe = self.keyframes[self._indices[number]]
-            mask = Mask(mask.pixels, _scale(mask.window, _measure_scale(keyframe)))
-            if seen is not None:  # the user's own prompt needs no such guards
-                area = _measure_area(mask)
-                if not (_agrees(seen, mask) if last_area is None else _is_alike(area, last_area)):
-                    return
-                last_area = area
-            example = make_example(keyframe.image(), mask.pixels.astype(np.float32), mask.window)
-            if example is not None and number not in course.taught:
-                course.examples.append(example)
-                course.taught.append(number)
+            image, scale = keyframe.image(), _measure_scale(keyframe)
+            # The detector is slow, and has looked at the first keyframe in any case.
+            boxes = [_scale(box, scale) for box in self._detect(keyframe)] if index == 0 else []
+            if observer is not None:
+                boxes += [each.box for each in observer.list_candidates(image) if each.is_present]
+            rivals = [box for box in boxes if _is_apart(box, _scale(mask.box, scale))]
+            pixels, window = mask.pixels.astype(np.float32), _scale(mask.window, scale)
+            if example := make_example(image, pixels, window, rivals=rivals):
+                self.course.examples.append(example)
+                self.course.taught.append(keyframe.number)
+
+
+def _to_view(keyframe: Keyframe, found: Sighting) -> View:
+    return keyframe, Mask(found.mask, _scale(found.window, 1 / _measure_scale(keyframe)))
 
 
 def _to_prompts(keyframe: Keyframe, found: Sighting, box: Box) -> list[Prompt]:
@@ -180,17 +237,30 @@ def _to_prompts(keyframe: Keyframe, found: Sighting, box: Box) -> list[Prompt]:
     return [Prompt(box, keyframe.number), Prompt(_scale((x, y, 0, 0), to_frame), keyframe.number)]
 
 
-def _agrees(seen: Sighting, mask: Mask) -> bool:
-    drawn = draw_mask(mask, seen.window, seen.mask.shape)
-    return bool((drawn & seen.mask).sum() >= MIN_AGREEMENT * (drawn | seen.mask).sum())
+def _covers(seen: Mask, mask: Mask) -> bool:
+    pixels = seen.pixels
+    drawn = draw_mask(mask, seen.window, pixels.shape)
+    return bool((drawn & pixels).sum() >= MIN_AGREEMENT * (drawn | pixels).sum())
 
 
-def _is_alike(area: float, other: float) -> bool:
-    return max(area, other) <= MAX_AREA_JUMP * min(area, other)
+def _continues(earlier: View, view: View) -> bool:
+    """Return whether two neighbouring keyframes show one subject, by size, motion and look."""
+    (_, before), (_, after) = earlier, view
+    step = np.linalg.norm(box_centers(after.box) - box_centers(before.box))
+    return bool(
+        _measure_ratio(after.area, before.area) <= MAX_AREA_JUMP
+        and step <= MAX_LEAP * max(*before.box[2:], *after.box[2:])
+        and Appearance([earlier]).matches(view)
+    )
 
 
-def _measure_area(mask: Mask) -> float:
-    return float(mask.pixels.mean() * mask.window[2] * mask.window[3])
+def _is_apart(box: Box, other: Box) -> bool:
+    return max(share_inside(box, other), share_inside(other, box)) < MAX_RIVAL_OVERLAP
+
+
+def _measure_ratio(value: float, others: Array | float) -> Array:
+    """Return the larger over the smaller, for each of the others."""
+    return np.asarray(np.maximum(value, others) / np.minimum(value, others))
 
 
 def _measure_scale(keyframe: Keyframe) -> float:

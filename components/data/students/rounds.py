@@ -83,9 +83,8 @@ def teach_student(
 
 
 def _give_lessons(lessons: Lessons, observer: Observer, count: int, name: str) -> None:
-    sightings = lessons.assess(observer)
     with progress_bar(count, f"teaching the finder, round {name}", "keyframes") as progress:
-        for length in lessons.give(sightings, count):
+        for length in lessons.give(observer, count):
             progress.update(length)
 
 

@@ -1,8 +1,8 @@
 """Draw the training images of a student from its examples.
 
 Most views show the subject as it will be followed, in other colours and before other backgrounds.
-The rest teach the student to search: they show another place of the frame, or a *decoy*, which has
-the subject's outline but not its looks.
+The rest teach the student to search: they show another place of the frame at any size, above all
+what resembles the subject, or a *decoy*, which has the subject's outline but not its looks.
 """
 
 from __future__ import annotations
@@ -19,10 +19,12 @@ from components.data.students.examples import WHITE, Example
 from components.ops.pixel_coordinates import from_pixel
 from registry.type_aliases import Array
 
-MAX_CACHE_BYTES = 192 * 2**20
+MAX_CACHE_BYTES = 256 * 2**20
 
 # Shares of the views.
-ELSEWHERE_SHARE = 0.15
+ELSEWHERE_SHARE = 0.22
+RIVAL_SHARE = 0.4  # of those, if the example has rivals
+LOOKALIKE_SHARE = 0.5  # of the rest, which show something in the subject's colours
 WIDE_SHARE = 0.07  # the subject is somewhere in a wide window, as during a search
 DECOY_SHARE = 0.1
 PASTED_SHARE = 0.4  # of the subject's views, which get another background
@@ -32,6 +34,8 @@ TURNED_SHARE = 0.25  # of those with another background; they are mirrored, and 
 SCALE_DEVIATION = 0.13  # of the logarithm of a window's side
 SHIFT_DEVIATION = 0.07  # in sides of the window
 MAX_WIDENING = 2.5
+LOOKALIKE_GRID = 96  # pixels along a frame, at least, whose colours are compared
+COLOUR_LEVELS = 8  # of each channel in that comparison
 OCCLUDER_RADII = (0.08, 0.3)  # in sides of the window
 BACKGROUND_SIDES = (0.4, 1.2)  # of the window that gives a background, in sides of the subject's
 GAMMA_DEVIATION, GAIN_DEVIATION, TINT_DEVIATION = 0.25, 0.15, 0.05  # of their logarithms
@@ -139,14 +143,28 @@ class Views:
         if not self.examples[index].share:
             view = np.dstack((self._draw_background(rng), np.zeros((self._size,) * 2, np.uint8)))
             return self._to_item(_degrade(view, rng), index, window, presence=0.0)
-        pixels = self._decode(index)
-        side = window.side * MAX_WIDENING ** rng.uniform(-1, 1)
-        window = window._replace(center=rng.uniform(0, pixels.shape[1::-1]), side=side)
+        pixels, widest = self._decode(index), MAX_WIDENING * window.side
+        window = self._choose_elsewhere(index, window, rng)
         view = self._cut(index, window)
-        area = cv2.sumElems(view)[3] * (side / self._size) ** 2
+        area = cv2.sumElems(view)[3] * (window.side / self._size) ** 2
         shown = area / cv2.sumElems(pixels)[3]
-        presence = 1.0 if shown > MIN_SHOWN_SHARE else 0.0 if shown < MAX_ABSENT_SHARE else UNKNOWN
+        is_present = shown > MIN_SHOWN_SHARE and window.side <= widest
+        presence = 1.0 if is_present else 0.0 if shown < MAX_ABSENT_SHARE else UNKNOWN
         return self._to_item(_degrade(view, rng), index, window, presence)
+
+    def _choose_elsewhere(self, index: int, around: _Window, rng: np.random.Generator) -> _Window:
+        """Return a window in which a search might go wrong, given the one around the subject."""
+        pixels, rivals = self._decode(index), self.examples[index].rivals
+        if rivals and rng.random() < RIVAL_SHARE:
+            box = rivals[rng.integers(len(rivals))]
+            return self._jitter(_Window(box_centers(box), self._scales[index] * max(box[2:])), rng)
+        # A search shows windows of up to the whole frame. Of a size that it was never shown, a
+        # student says anything, and is sure of it.
+        least, most = around.side / MAX_WIDENING, max(*pixels.shape[:2], around.side * MAX_WIDENING)
+        side = least * (most / least) ** rng.random()
+        if rng.random() < LOOKALIKE_SHARE:
+            return self._jitter(_Window(_draw_lookalike(pixels, rng), side), rng)
+        return around._replace(center=rng.uniform(0, pixels.shape[1::-1]), side=side)
 
     def _around_subject(self, index: int) -> _Window:
         box = self.examples[index].box
@@ -228,6 +246,24 @@ class Views:
             "presence": np.float32(presence),
             "mirrored": np.float32(UNKNOWN),
         }
+
+
+def _draw_lookalike(pixels: Array, rng: np.random.Generator) -> Array:
+    """Return a place (x, y) beside the subject of an image (h, w, 4), likelier if of its colours.
+
+    Most of a frame is easy to tell from the subject, so places at random would teach little.
+    This is the ratio histogram of Swain and Ballard, Color Indexing, 1991.
+    """
+    stride = max(max(pixels.shape[:2]) // LOOKALIKE_GRID, 1)
+    sample = pixels[::stride, ::stride]
+    colours = (sample[..., :3] // (256 // COLOUR_LEVELS)) @ COLOUR_LEVELS ** np.arange(3)
+    is_subject = sample[..., 3] > 0
+    counts = np.bincount(colours.ravel())
+    shares = np.bincount(colours[is_subject], minlength=len(counts))[colours] / counts[colours]
+    # Without any such colour, all places are equally likely.
+    weights = np.where(is_subject, 0, shares).ravel() + 1 / colours.size
+    row, column = divmod(rng.choice(colours.size, p=weights / weights.sum()), colours.shape[1])
+    return stride * np.array([column, row], float)
 
 
 def _blend(behind: Array, before: Array, opacity: Array) -> Array:

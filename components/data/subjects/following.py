@@ -12,7 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.motion.windows import box_centers, draw_mask, mask_box, remove_specks
+from components.data.motion.windows import box_centers, draw_mask, remove_specks
 from components.data.subjects.keyframes import Keyframe
 from registry.subjects import Box, Mask, Prompt
 from registry.type_aliases import Array
@@ -47,7 +47,7 @@ def follow_subject(
     if first is None:
         return
     for onward in (keyframes[anchor + 1 :], keyframes[:anchor][::-1]):
-        last = expected = _box(first)
+        last = expected = first.box
         last_number = keyframes[anchor].number
         step = 1
         is_lost = False
@@ -58,8 +58,8 @@ def follow_subject(
             yield keyframe.number, mask
             is_lost = mask is None
             if mask is not None:  # otherwise the memory keeps its last sights of the subject
-                expected = _extrapolate(last, _box(mask))
-                last = _box(mask)
+                expected = _extrapolate(last, mask.box)
+                last = mask.box
                 last_number = keyframe.number
                 step += 1
 
@@ -107,15 +107,11 @@ def _find_near(
         is_speed_unknown = step == 1 and not is_lost
         return mask or (look(box, FIRST_MARGIN) if is_speed_unknown else None)
     for _ in range(MAX_WIDENINGS):
-        wider = look(_box(mask), WIDE_MARGIN) if _is_cut_off(mask, keyframe) else None
+        wider = look(mask.box, WIDE_MARGIN) if _is_cut_off(mask, keyframe) else None
         if wider is None:
             break
         mask = wider
     return mask
-
-
-def _box(mask: Mask) -> Box:
-    return mask_box(mask.pixels, mask.window) or mask.window
 
 
 def _extrapolate(earlier: Box, box: Box) -> Box:

@@ -9,7 +9,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.motion.windows import mask_box, move_window
+from components.data.motion.windows import mask_box, move_window, remove_specks
 from components.data.subjects.keyframes import Keyframe
 from components.data.subjects.patch_classifier import PatchClassifier
 from registry.runtime.progress import track_progress
@@ -62,7 +62,7 @@ def draw_outlines(
         image = read()
         smooth = cv2.resize(scores, image.shape[1::-1], interpolation=cv2.INTER_CUBIC)
         if (smooth > PROBABLY).any() and (pixels := redraw(image, smooth)).any():
-            masks[index] = Mask(_drop_specks(pixels), window)
+            masks[index] = Mask(remove_specks(pixels, MIN_PIECE), window)
     return masks
 
 
@@ -127,10 +127,3 @@ def _scale_to_one(maps: Sequence[Array], labels: Sequence[Array]) -> list[Array]
     inside = np.concatenate([each[share >= 0.9 * share.max()] for each, share in zip(maps, labels)])
     typical = max(float(np.median(inside)), 1e-6)
     return [each / typical for each in maps]
-
-
-def _drop_specks(pixels: Array) -> Array:
-    _, labels, stats, _ = cv2.connectedComponentsWithStats(pixels.astype(np.uint8))
-    areas = stats[:, cv2.CC_STAT_AREA]
-    areas[0] = 0  # the background
-    return np.asarray((areas >= MIN_PIECE * areas.max())[labels])

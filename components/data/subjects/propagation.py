@@ -14,7 +14,6 @@ from components.data.motion.windows import (
     box_centers,
     boxes_around,
     inside_frame,
-    mask_box,
     move_window,
     remove_specks,
     window_affine,
@@ -96,7 +95,7 @@ def _to_fine_mask(blend: Array, window: Array, size: tuple[int, int]) -> Array:
 
 
 def _view_window(mask: Mask) -> Array:
-    box = np.array(mask_box(mask.pixels, mask.window))
+    box = np.array(mask.box)
     return boxes_around(box_centers(box), VIEW_SCALE * box[2:].max(keepdims=True))
 
 

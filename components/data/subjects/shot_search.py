@@ -10,17 +10,13 @@ from functools import cache, partial
 from itertools import groupby
 from typing import Any
 
-import cv2
-import numpy as np
-
 from components.data.motion.keyframe_choice import sample_evenly
-from components.data.motion.windows import draw_mask, mask_box
+from components.data.subjects.appearance import Appearance, View
 from components.data.subjects.following import follow_subject, segment_box
 from components.data.subjects.footage import Footage
 from components.data.subjects.keyframes import Keyframe
 from components.data.subjects.survey import NUM_FRAMES, Survey, is_same_subject
-from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
-from registry.type_aliases import Array
+from registry.subjects import UNKNOWN, Candidate, Mask, Prompt
 
 PATIENCE_SECONDS = 1.5  # for which a lost subject is awaited near its last place
 MIN_SEARCHED_SECONDS = 1.0  # a shorter absence is not searched with the detector
@@ -29,13 +25,6 @@ MAX_COMPARED = 4  # subjects of a keyframe, whose looks are compared with those 
 
 # Returns the box of a lost subject in one of some keyframes, if it is there.
 FindAgain = Callable[[Sequence[Keyframe]], Prompt | None]
-View = tuple[Keyframe, Mask]
-
-VIEW_SIZE = (32, 64)  # pixels to which a subject's box is resized
-NUM_STRIPES = 2  # from top to bottom, so that a shirt does not pass for trousers
-COLOUR_BINS = (4, 16, 16)  # of CIELAB; few for lightness, which changes with the light
-MIN_SIMILARITY = 0.85  # one subject mostly has more from two sides, and different ones have less
-RIVAL_MARGIN = 0.1  # by which the subject must be more like itself than any other subject is
 
 
 class ShotSearch:
@@ -177,7 +166,7 @@ class ShotSearch:
             prompts = [prompt for prompt in all_prompts if prompt.frame in keyframes[0].shot]
             self._follow_prompts(subject, keyframes, prompts)
             if views := self._sample_views(subject, keyframes, [each.frame for each in prompts]):
-                boxes = [(keyframe, _box(mask)) for keyframe, mask in views]
+                boxes = [(keyframe, mask.box) for keyframe, mask in views]
                 label = self._survey.classify(boxes)
                 keyframe, box = boxes[0]
                 self.taken[subject].append(Candidate(0, label, keyframe.number, box))
@@ -228,8 +217,8 @@ class ShotSearch:
                 if seen := self._view_unclaimed(keyframe, label, list(self.masks)):
                     appearance = get_appearance()
                     best = max(seen, key=appearance.compare)
-                    if appearance.compare(best) >= appearance.min_similarity:
-                        return Prompt(_box(best[1]), keyframe.number)
+                    if appearance.matches(best):
+                        return Prompt(best[1].box, keyframe.number)
             return None
 
         self._search_gaps(subject, keyframes, find_again)
@@ -239,7 +228,7 @@ class ShotSearch:
     ) -> list[View]:
         """Return the subjects of a class in a keyframe, apart from those with these numbers."""
         own = (self.masks[subject].get(keyframe.number) for subject in subjects)
-        claimed = [_box(mask) for mask in own if mask]
+        claimed = [mask.box for mask in own if mask]
         boxes = self._survey.find_boxes(keyframe, label)
         boxes = [box for box in boxes if not any(is_same_subject(box, each) for each in claimed)]
         masks = (segment_box(self._segmenter, keyframe, box) for box in boxes[:MAX_COMPARED])
@@ -286,44 +275,3 @@ class ShotSearch:
                 self._done.add(number)
                 self._advance()
         return [each.number for each in keyframes if masks.get(each.number)]
-
-
-def _box(mask: Mask) -> Box:
-    return mask_box(mask.pixels, mask.window) or mask.window
-
-
-class Appearance:
-    """What a subject looks like.
-
-    Args:
-        views: of the subject itself; at least one.
-        rivals: views of others that were seen beside it.
-
-    Attributes:
-        min_similarity: what `compare` gives at least for the same subject. It is above 1 if a
-            rival looks the same, so that neither is taken for the other.
-    """
-
-    def __init__(self, views: Sequence[View], rivals: Sequence[View]) -> None:
-        self._histograms = np.stack([_measure_colours(view) for view in views])
-        limits = [self.compare(rival) + RIVAL_MARGIN for rival in rivals]
-        self.min_similarity = max([MIN_SIMILARITY, *limits])
-
-    def compare(self, view: View) -> float:
-        """Return the Bhattacharyya coefficient of a view and the subject's nearest, from 0 to 1."""
-        return float(np.sqrt(self._histograms * _measure_colours(view)).sum(axis=1).max())
-
-
-def _measure_colours(view: View) -> Array:
-    """Return the joint histogram of stripes and colours within a mask, flat and with a sum of 1."""
-    keyframe, mask = view
-    image, window = keyframe.cut(mask_box(mask.pixels, mask.window) or mask.window)
-    small = cv2.resize(image, VIEW_SIZE, interpolation=cv2.INTER_AREA)
-    colours = cv2.cvtColor(small, cv2.COLOR_RGB2LAB)
-    rows, columns = np.nonzero(draw_mask(mask, window, VIEW_SIZE))
-    samples = np.column_stack((rows, colours[rows, columns]))
-    # the bins are shifted by a half, or every grey would lie on an edge between them
-    lightness, *hues = COLOUR_BINS
-    ranges = [(0, VIEW_SIZE[1]), (0, 256), *((-128 / n, 256 - 128 / n) for n in hues)]
-    counts = np.histogramdd(samples, (NUM_STRIPES, lightness, *hues), ranges)[0].ravel()
-    return np.asarray(counts / max(counts.sum(), 1))

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from components.data.motion.keyframe_choice import sample_evenly
-from components.data.motion.windows import box_centers, mask_box, move_window, share_inside
+from components.data.motion.windows import box_centers, move_window, share_inside
 from components.data.subjects.keyframes import Keyframe
 from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt
 
@@ -156,7 +156,7 @@ class Survey:
             frames = sorted(nearest[:NUM_FRAMES], key=lambda each: each.number)
             masks = dict(zip((each.number for each in frames), self._cues(frames, point)))
             mask = masks[point.frame]
-            boxes = [mask_box(mask.pixels, mask.window)] if mask else []
+            boxes = [mask.box] if mask else []
         boxes = [box for box in boxes if all(_offset(each, box) <= 1 for each in prompts)]
         boxes.sort(key=lambda box: _offset(point, box))
         return [*(Prompt(box, point.frame) for box in boxes[:1]), *prompts]
@@ -187,7 +187,7 @@ class Survey:
     def _find_cue_boxes(self, keyframes: Sequence[Keyframe]) -> dict[int, Any]:
         frames = sample_evenly(keyframes, NUM_CUE_FRAMES)
         pairs = zip(frames, self._cues(frames, None))
-        return {key.number: mask_box(mask.pixels, mask.window) for key, mask in pairs if mask}
+        return {key.number: mask.box for key, mask in pairs if mask}
 
 
 def is_same_subject(box: Box, other: Box) -> bool:

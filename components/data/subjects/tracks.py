@@ -10,7 +10,7 @@ import numpy as np
 
 from components.data.motion.crop_notes import format_frames
 from components.data.motion.keyframe_choice import sample_evenly
-from components.data.motion.windows import box_centers, mask_box
+from components.data.motion.windows import box_centers
 from components.data.subjects.find import describe_absence
 from components.data.subjects.footage import Footage
 from registry.findings import Finding
@@ -139,7 +139,7 @@ def describe_pieces(tracks: Sequence[SubjectTrack]) -> list[str]:
 
 def jumps_often(masks: Sequence[Mask | None]) -> bool:
     """Return whether the area of a subject often jumps from one keyframe to the next."""
-    areas = [mask.pixels.mean() * mask.window[2] * mask.window[3] for mask in masks if mask]
+    areas = [mask.area for mask in masks if mask]
     jumps = [max(pair) > MAX_SIZE_JUMP * min(pair) for pair in pairwise(areas)]
     return sum(jumps) > MAX_JUMP_SHARE * len(jumps)
 
@@ -159,7 +159,7 @@ def _is_at_border(boxes: Array, footage: Footage) -> Array:
 
 def _to_boxes(masks: Sequence[Mask | None]) -> Array:
     missing = (np.nan,) * 4
-    return np.array([mask_box(m.pixels, m.window) if m else missing for m in masks])
+    return np.array([mask.box if mask else missing for mask in masks])
 
 
 def _measure_steps(boxes: Array) -> Array:

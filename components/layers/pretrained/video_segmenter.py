@@ -24,7 +24,7 @@ from registry.runtime.device import select_device
 from registry.runtime.precision import BFLOAT16, list_precisions
 from registry.type_aliases import Array
 
-# Every device gets the settings whose accuracy was measured. The trained ones, 1024 pixels and
+# The accuracy of both sizes was measured. The trained ones, 1024 pixels and
 # seven memories, are 13 times the work.
 SIZE = 448  # pixels; the windows of its attention divide this without padding
 FAST_SIZE = 384  # takes a third less time, for one point of IoU
@@ -42,17 +42,17 @@ class VideoSegmenter:
 
     Args:
         source: ``hf:OWNER/REPO[@REVISION]``, or a folder of ``save_pretrained``.
-        image_size: side S of its input; by default 448.
-        fast: compute in bfloat16 if the device is fast at it, or else make that side 384.
+        image_size: side S of its input; by default 448 on a device that is fast at bfloat16, in
+            which it then computes, and otherwise 384.
 
     Raises:
         ConfigError: the files are unavailable, or hold no SAM 2.
     """
 
-    def __init__(self, source: str, image_size: int | None = None, fast: bool = False) -> None:
+    def __init__(self, source: str, image_size: int | None = None) -> None:
         device = select_device()
-        self._autocasts = fast and BFLOAT16 in list_precisions(device)
-        self.image_size = image_size or (FAST_SIZE if fast and not self._autocasts else SIZE)
+        self._autocasts = BFLOAT16 in list_precisions(device)
+        self.image_size = image_size or (SIZE if self._autocasts else FAST_SIZE)
         folder = fetch_model(source, KIND)
         with loading(source, KIND):
             from transformers import Sam2VideoConfig, Sam2VideoModel

@@ -67,7 +67,9 @@ def test_prepare_advises_options_that_it_has(monkeypatch, capsys):
 @pytest.mark.parametrize("name", ["cpu", "cuda", "mps"])
 def test_sam_2_follows_with_the_measured_settings_on_every_device(name, model, monkeypatch):
     monkeypatch.setattr(video_segmenter, "select_device", lambda: torch.device(name))
-    monkeypatch.setattr(video_segmenter, "list_precisions", lambda _: ("float32",))
-    sizes = [video_segmenter.VideoSegmenter("folder", fast=fast).image_size for fast in (0, 1)]
+    sizes = []
+    for precisions in (("bfloat16", "float32"), ("float32",)):
+        monkeypatch.setattr(video_segmenter, "list_precisions", lambda _, each=precisions: each)
+        sizes.append(video_segmenter.VideoSegmenter("folder").image_size)
     assert (sizes, model.num_maskmem) == ([448, 384], 3)
     model.to.assert_called_with(torch.device(name))

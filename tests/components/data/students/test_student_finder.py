@@ -4,7 +4,9 @@ import contextlib
 import json
 import pickle
 import sqlite3
+from types import SimpleNamespace
 
+import cv2
 import numpy as np
 import pytest
 import torch
@@ -23,12 +25,14 @@ from components.detectors import student as student_module
 from components.detectors.student import Student
 from components.detectors.tracked import Tracked
 from registry import load_config
+from registry.subjects import Prompt
 from tests.components.data.subjects.test_chosen_subject import TWINS, scene
 from tests.components.data.subjects.test_tracked import (
     ColourSegmenter,
     stand_ins,  # noqa: F401
 )
-from tests.support.tiny.students import FPS, SIZE, disc, draw, iou, save_clip, small_student
+from tests.support.tiny.handheld import BLUE, RED
+from tests.support.tiny.students import FPS, RADIUS, SIZE, disc, draw, iou, save_clip, small_student
 
 pytestmark = pytest.mark.usefixtures("stand_ins")
 
@@ -155,25 +159,63 @@ def test_a_student_that_learns_nothing_leaves_the_recording_to_tracked(frames, o
     assert iou(read_masks(found)[10], disc(path(10))) > 0.8
 
 
-def test_lessons_begin_where_the_student_is_sure_and_lead_where_it_is_not(frames):
-    def sighting(center, presence=1.0):
-        x, y = center
-        window = x - 24, y - 24, 48, 48
-        mask = disc(center)[y - 24 : y + 24, x - 24 : x + 24]
-        return Sighting(window, mask, (x - 18, y - 18, 37, 37), np.zeros((1, 3)), presence)
+def sighting(center, radius=RADIUS, presence=1.0):
+    """What a student reports of a disc."""
+    mask = cv2.circle(np.zeros(SIZE[::-1], np.uint8), center, radius, 1, -1)
+    return Sighting((0, 0, *SIZE), mask > 0, cv2.boundingRect(mask), np.zeros((1, 3)), presence)
 
-    with contextlib.closing(Footage(lambda: frames[:24], FPS)) as footage:
-        keyframes = read_chosen(footage, range(24), ())
+
+def give_lessons(frames, sightings, count, others=(), detected=()):
+    """Return the course after a box in frame 0 and one round, with a student that is scripted."""
+    with contextlib.closing(Footage(lambda: frames, FPS)) as footage:
+        keyframes = read_chosen(footage, range(len(frames)), ())
+    lessons = Lessons(keyframes, 1, ColourSegmenter, lambda keyframe: detected)
+    lessons.assess = lambda observer: sightings
+    lessons.begin([Prompt(sightings[0].box, 0)], 1)
+    list(lessons.give(SimpleNamespace(list_candidates=lambda image: others), count))
+    return lessons.course
+
+
+def test_lessons_begin_where_the_student_is_sure_and_lead_where_it_is_not(frames):
     sightings = {t: sighting(path(t)) for t in range(12)}
     sightings |= {t: sighting((120, 90), presence=0.5) for t in range(18, 24)}  # somebody else
-    segmenter = ColourSegmenter()
-    lessons = Lessons(keyframes, 1, lambda: segmenter, lambda keyframe: [])
-    assert sum(lessons.give(sightings, 8)) == 8
-    course = lessons.course
-    assert course.taught[:4] == [11, 12, 13, 14]
-    assert max(course.asked) == 14
+    course = give_lessons(frames[:24], sightings, 8)
+    assert course.taught[:5] == [0, 11, 12, 13, 14]
+    assert (len(course.asked), max(course.asked)) == (1 + 8, 14)
     for t, example in zip(course.taught, course.examples):
         assert iou(example.decode()[..., 3] > 127, disc(path(t))) > 0.8
+
+
+@pytest.mark.parametrize(
+    ("colour", "radius", "is_taught"),
+    [(RED, RADIUS, True), (BLUE, RADIUS, False), (RED, 48, False)],
+)
+def test_a_sure_student_is_only_taught_what_agrees_with_the_choice(colour, radius, is_taught):
+    frames = draw(lambda t: (30, 60) if t < 4 else None, 12)
+    for frame in frames[6:]:
+        cv2.circle(frame, (170, 60), radius, colour, -1)
+    sightings = {t: sighting((30, 60)) for t in range(4)}
+    sightings |= {t: sighting((170, 60), radius) for t in range(6, 12)}
+    assert (max(give_lessons(frames, sightings, 10).taught) >= 6) == is_taught
+
+
+def test_a_subject_that_approaches_by_degrees_is_taught_at_any_size():
+    radii = range(12, 56, 4)
+    frames = draw(lambda t: None, len(radii))
+    for frame, radius in zip(frames, radii):
+        cv2.circle(frame, (120, 60), radius, RED, -1)
+    sightings = {t: sighting((120, 60), radius) for t, radius in enumerate(radii)}
+    assert len(radii) - 1 in give_lessons(frames, sightings, 2).taught
+
+
+def test_what_is_seen_beside_the_subject_becomes_its_rival():
+    frames = draw(lambda t: (30, 60), 3, other=lambda t: (120, 90))
+    own, other, detected = sighting((30, 60)), sighting((120, 90)), (180, 10, 30, 30)
+    course = give_lessons(
+        frames, dict.fromkeys(range(3), own), 1, [own, other], [own.box, detected]
+    )
+    rivals = [[tuple(box) for box in example.rivals] for example in course.examples]
+    assert rivals == [[detected], [detected, other.box]]
 
 
 @pytest.mark.slow
@@ -209,13 +251,14 @@ def test_an_existing_set_keeps_its_finder(frames, tmp_path, monkeypatch, release
             database,
         ):
             database.execute("UPDATE about SET value = ? WHERE key = 'release'", [f'"{release}"'])
-    finders, search = [], Tracked.find
+    finders = []
+    for kind in (Tracked, Student):
 
-    def find(self, footage):
-        finders.append(type(self))
-        return search(self, footage)
+        def find(self, footage, search=kind.find):
+            finders.append(type(self))
+            return search(self, footage)
 
-    monkeypatch.setattr(Tracked, "find", find)
+        monkeypatch.setattr(kind, "find", find)
     zoo.prepare([first, second], data)
     assert finders == [expected]
     assert FrameStore(data.folder).describe_finder() == {"finder": {"type": "detectors/tracked"}}

@@ -5,7 +5,7 @@ import pytest
 
 from components.data.motion.keyframe_choice import order_by_distance, select_spans
 from components.data.students.examples import load_examples, make_example, save_examples
-from components.data.students.stretches import find_unsure
+from components.data.students.stretches import drop_unsupported, find_unsure
 from components.data.students.views import Views
 from components.ops.pixel_coordinates import to_pixel
 from tests.support.tiny.students import EYE, SIZE, disc, draw, iou
@@ -38,8 +38,49 @@ def test_masks_and_points_follow_the_image(example, mirror):
         colours.append(item["target"][y, x].argmax())
     assert np.mean(np.equal(colours, 1)) > 0.9  # the others are hidden
     absent = [item for item in items if item["presence"] == 0]
-    assert 0.1 < len(absent) / len(items) < 0.35
+    assert 0.1 < len(absent) / len(items) < 0.4
     assert not any(item["visible"].any() for item in absent)
+
+
+def count_absent(example, shows):
+    """Return how many of some views teach that what they show is no subject."""
+    views = Views([example], 32, 1.25)
+    items = (views.draw(0, np.random.default_rng(seed)) for seed in range(300))
+    absent = [each for each in items if each["presence"] == 0 and each["finder_mask"].min() == 0]
+    return sum(bool(shows(item["target"])) for item in absent)
+
+
+def draw_small_subject(rivals=(), other=(90, 90, 90)):
+    """Return the example of a red square in a large grey frame, with another square beside it."""
+    frame, mask = np.full((240, 320, 3), 90, np.uint8), np.zeros((240, 320), np.float32)
+    frame[40:60, 40:60], mask[40:60, 40:60] = (220, 30, 30), 1
+    frame[150:170, 250:270] = other
+    return make_example(frame, mask, (0, 0, 320, 240), rivals=rivals)
+
+
+def test_what_has_the_colours_of_the_subject_is_often_shown_as_absent():
+    def shows_square(image):
+        return np.ptp(image[12:20, 12:20].astype(int), axis=-1).max() > 100
+
+    colours = (220, 30, 30), (30, 30, 220)
+    alike, unlike = (count_absent(draw_small_subject(other=each), shows_square) for each in colours)
+    assert alike > 15
+    assert unlike < 5
+
+
+def test_a_stored_rival_is_often_shown_as_absent(tmp_path):
+    example = draw_small_subject([(250, 150, 20, 20)], other=(30, 30, 220))
+    save_examples(tmp_path / "examples.npz", [example])
+    [read] = load_examples(tmp_path / "examples.npz")
+    assert count_absent(read, lambda image: image[16, 16, 2] > 2 * int(image[16, 16, 0])) > 15
+
+
+def test_views_are_as_wide_as_the_windows_of_a_search():
+    views = Views([draw_small_subject()], 64, 1.25)
+    items = [views.draw(0, np.random.default_rng(seed)) for seed in range(300)]
+    # The square has 20 pixels, so it fills 1 % of a window of 200.
+    wide = [item for item in items if 0 < item["finder_mask"].mean() < 0.01]
+    assert sum(item["presence"] == -1 for item in wide) >= 3
 
 
 def test_another_subject_of_the_frame_is_never_taught_as_absent():
@@ -71,6 +112,11 @@ def test_brief_doubts_are_no_stretch_and_brief_pauses_end_none():
     presence[25:35] = 0
     assert find_unsure(presence, fps=15) == [range(10, 16)]
     assert find_unsure(np.array([0.5, np.nan, 1]), fps=0) == [range(1)]
+
+
+def test_a_doubt_that_lasts_leaves_its_frames_empty():
+    presence = np.array([1, 0.5, 0.5, 1, 0.5, 0.5, 0.5, 0.5, 0.5, 0.5, 0.9])
+    assert np.flatnonzero(drop_unsupported(presence, fps=2) == 0).tolist() == [6, 7]
 
 
 def test_spans_are_bounded_and_reach_both_ends():

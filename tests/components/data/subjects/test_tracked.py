@@ -76,8 +76,7 @@ class ColourSegmenter:
 
 def install_stand_ins(monkeypatch):
     monkeypatch.setattr(Tracked, "_detector", ColourDetector())
-    segmenter = ColourSegmenter()
-    monkeypatch.setattr(Tracked, "_get_segmenter", lambda *_: segmenter)
+    monkeypatch.setattr(Tracked, "network", ColourSegmenter())
     monkeypatch.setattr(Features, "_backbone", ColourBackbone())
 
 
