@@ -233,13 +233,13 @@ def _to_prompts(keyframe: Keyframe, found: Sighting, box: Box) -> list[Prompt]:
     to_frame = 1 / _measure_scale(keyframe)
     depth = cv2.distanceTransform(np.pad(found.mask, 1).astype(np.uint8), cv2.DIST_L2, 3)
     row, column = np.unravel_index(depth[1:-1, 1:-1].argmax(), found.mask.shape)
-    x, y, _ = window_affine(found.window, found.mask.shape) @ (column, row, 1)
+    x, y, _ = window_affine(found.window, found.mask.shape[::-1]) @ (column, row, 1)
     return [Prompt(box, keyframe.number), Prompt(_scale((x, y, 0, 0), to_frame), keyframe.number)]
 
 
 def _covers(seen: Mask, mask: Mask) -> bool:
     pixels = seen.pixels
-    drawn = draw_mask(mask, seen.window, pixels.shape)
+    drawn = draw_mask(mask, seen.window, pixels.shape[::-1])
     return bool((drawn & pixels).sum() >= MIN_AGREEMENT * (drawn | pixels).sum())
 
 

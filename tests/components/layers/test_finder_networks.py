@@ -36,6 +36,7 @@ def model(tmp_path, monkeypatch):
 
 @each_network
 def test_the_fallback_to_the_cpu_is_announced(module, model, monkeypatch, capsys):
+    monkeypatch.setattr(video_segmenter, "list_precisions", lambda _: ("float32",))
     NETWORKS[module]()  # transformers would ask the driver while it is imported
     cuda = SimpleNamespace(is_available=lambda: True, device_count=lambda: 1)
     monkeypatch.setattr(device, "torch", SimpleNamespace(cuda=cuda, device=torch.device))

@@ -1,5 +1,7 @@
 """The views of a student show what their masks, points and presence say."""
 
+from types import SimpleNamespace
+
 import numpy as np
 import pytest
 
@@ -7,6 +9,7 @@ from components.data.motion.keyframe_choice import order_by_distance, select_spa
 from components.data.students.examples import load_examples, make_example, save_examples
 from components.data.students.stretches import drop_unsupported, find_unsure
 from components.data.students.views import Views
+from components.datasets.point_tracks import PointTracks
 from components.ops.pixel_coordinates import to_pixel
 from tests.support.tiny.students import EYE, SIZE, disc, draw, iou
 
@@ -129,3 +132,13 @@ def test_spans_are_bounded_and_reach_both_ends():
 
 def test_each_frame_is_the_farthest_from_those_before_it():
     assert list(order_by_distance([0, 10, 50, 60, 100], [0])) == [100, 50, 10, 60, 0]
+
+
+@pytest.mark.parametrize(("length", "step"), [(100, 1), (300, 3), (18_000, 4)])
+def test_a_longer_clip_has_fewer_keyframes_as_far_as_the_flow_reaches(length, step):
+    clips = SimpleNamespace(clip_ranges=lambda: [("clip", range(length))])
+    encoder = SimpleNamespace(fills=("features", "foreground"))
+    tracks = PointTracks(
+        frame_dataset=clips, encoder=encoder, num_landmarks=2, max_frames=320, dense_frames=110
+    )
+    assert len(tracks) == min(length // step, 320)

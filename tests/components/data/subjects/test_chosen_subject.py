@@ -13,7 +13,6 @@ from components.data.store.reader import FrameStore
 from components.data.subjects.keyframes import Keyframe
 from components.data.subjects.selection import add_learned, divide_selection
 from components.data.subjects.survey import Survey
-from components.detectors.auto import Auto
 from components.detectors.features import Features
 from components.detectors.motion import Motion
 from components.detectors.tracked import Tracked
@@ -153,7 +152,7 @@ def comes(t):
 
 @pytest.mark.parametrize("subject", ["201,46,28,28", "215,60", "2", "all", "dog"])
 def test_a_chosen_subject_is_found_again_elsewhere(subject, monkeypatch):
-    monkeypatch.setattr(Auto, "find_static", lambda *_: None)
+    monkeypatch.setattr("components.data.subjects.routing._has_one_background", lambda _: False)
     bodies = (RED, 14, leaves), (RED, 14, comes), (BLUE, 24, lambda t: 120)
     frames = scene(*bodies, length=32)
     found = find(frames, subject)
