@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from components.data.subjects.footage import Footage
 from components.data.subjects.routing import route
 from components.detectors.features import Features
@@ -34,8 +36,8 @@ class Auto:
     def __init__(
         self, *, static: SubjectFinder | None = None, moving: SubjectFinder | None = None
     ) -> None:
-        self.static = static or Motion()
-        self.moving = moving or Features()
+        self.static: Any = static or Motion()
+        self.moving: Any = moving or Features()
         self.candidates = self.moving, self.static
 
     def find(self, footage: Footage) -> Subjects:

@@ -87,7 +87,9 @@ class Tracked:
         self.interval = interval
         self.max_interval = max_interval
         self.input_size = check_input_size(input_size)
-        self.moving, self.static = self.candidates = Features(), Motion()
+        self.static: Any = Motion()
+        self.moving: Any = Features()
+        self.candidates = self.moving, self.static
 
     def find(self, footage: Footage) -> Subjects:
         """Return the selected subjects, with a track for each shot and each time in view.
