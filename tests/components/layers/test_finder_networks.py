@@ -36,6 +36,7 @@ def model(tmp_path, monkeypatch):
 
 @each_network
 def test_the_fallback_to_the_cpu_is_announced(module, model, monkeypatch, capsys):
+    monkeypatch.setattr(video_segmenter, "list_precisions", lambda _: ("float32",))
     NETWORKS[module]()  # transformers would ask the driver while it is imported
     cuda = SimpleNamespace(is_available=lambda: True, device_count=lambda: 1)
     monkeypatch.setattr(device, "torch", SimpleNamespace(cuda=cuda, device=torch.device))
@@ -67,7 +68,9 @@ def test_prepare_advises_options_that_it_has(monkeypatch, capsys):
 @pytest.mark.parametrize("name", ["cpu", "cuda", "mps"])
 def test_sam_2_follows_with_the_measured_settings_on_every_device(name, model, monkeypatch):
     monkeypatch.setattr(video_segmenter, "select_device", lambda: torch.device(name))
-    monkeypatch.setattr(video_segmenter, "list_precisions", lambda _: ("float32",))
-    sizes = [video_segmenter.VideoSegmenter("folder", fast=fast).image_size for fast in (0, 1)]
+    sizes = []
+    for precisions in (("bfloat16", "float32"), ("float32",)):
+        monkeypatch.setattr(video_segmenter, "list_precisions", lambda _, each=precisions: each)
+        sizes.append(video_segmenter.VideoSegmenter("folder").image_size)
     assert (sizes, model.num_maskmem) == ([448, 384], 3)
     model.to.assert_called_with(torch.device(name))
