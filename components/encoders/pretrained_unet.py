@@ -10,7 +10,7 @@ from torch.nn import functional as F
 
 from components.layers.attention import MapAttention
 from components.layers.blocks import conv_norm_relu
-from components.layers.conv import Conv2d
+from components.layers.conv import Conv2d, convert_pointwise_convs
 from components.layers.pretrained.backbone import freeze_first, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from registry.contract import Encoding
@@ -75,6 +75,7 @@ class PretrainedUNet(BackboneEncoder):
             raise ValueError(f"frozen_share={frozen_share} must be from 0 to 1.")
         backbone = load_backbone(name, weights, None, layers)
         freeze_first(backbone, frozen_share)
+        convert_pointwise_convs(backbone)
         super().__init__(backbone, frozen=frozen_share == 1)
         self.laterals = nn.ModuleList(
             nn.Sequential(*conv_norm_relu(channels, width, kernel=1))

@@ -59,6 +59,23 @@ class PointwiseConv(nn.Conv2d):
         return F.linear(input.movedim(1, -1), weight.flatten(1), bias).movedim(-1, 1)
 
 
+class TrainedPointwiseConv(nn.Conv2d):
+    """A 1 x 1 ``nn.Conv2d`` whose training on one CPU thread takes about half the time."""
+
+    def _conv_forward(self, input: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
+        if weight.requires_grad and torch.is_grad_enabled() and input.is_cpu and not is_traced():
+            # A dilation changes nothing here, but makes torch use oneDNN also on one thread.
+            return F.conv2d(input, weight, bias, self.stride, dilation=2, groups=self.groups)
+        return super()._conv_forward(input, weight, bias)
+
+
+def convert_pointwise_convs(network: nn.Module) -> None:
+    """Give another library's network `TrainedPointwiseConv` layers, in place."""
+    for module in network.modules():
+        if type(module) is nn.Conv2d and (module.kernel_size, module.padding) == ((1, 1), (0, 0)):
+            module.__class__ = TrainedPointwiseConv
+
+
 class UpsampledConv(nn.Conv2d):
     """:func:`upsampled_conv3x3` as a layer, with the parameters of ``nn.Conv2d``."""
 

@@ -11,6 +11,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import TrainedPointwiseConv
 from registry.runtime.int8 import Int8Conv, Int8Linear
 from registry.runtime.precision import BFLOAT16, MAX_FEATURE_ERROR, replace_modules, with_forward
 from registry.runtime.progress import write_line
@@ -94,7 +95,7 @@ def _is_wide(layer: nn.Module) -> bool:
     if type(layer) is nn.Linear:
         return layer.in_features >= MIN_INPUTS
     return (
-        type(layer) is nn.Conv2d
+        type(layer) in (nn.Conv2d, TrainedPointwiseConv)
         and (layer.groups, layer.padding_mode) == (1, "zeros")
         and not isinstance(layer.padding, str)
         and layer.in_channels >= MIN_CONV_CHANNELS

@@ -155,3 +155,16 @@ def test_a_whole_step_is_the_same_when_activations_are_spared(trained):
     expected, _ = step(copy.deepcopy(trainee), batch)
     trainee.pipeline.forward = Rematerializer().forward("cpu")(trainee.pipeline.forward)
     torch.testing.assert_close(step(trainee, batch)[0], expected, rtol=1e-9, atol=1e-9)
+
+
+@pytest.mark.parametrize(("kernel", "stride"), [(1, 1), (1, 2), (3, 1)])
+def test_converted_pointwise_convolutions_have_the_gradients_of_torch(kernel, stride):
+    torch.manual_seed(0)
+    layer = torch.nn.Conv2d(6, 5, kernel, stride)
+    converted = copy.deepcopy(layer)
+    conv.convert_pointwise_convs(converted)
+    x, results = torch.randn(2, 6, 3, 4, requires_grad=True), []
+    for each in (layer, converted):
+        y = each(x)
+        results.append((y, *torch.autograd.grad(y.square().sum(), (x, *each.parameters()))))
+    torch.testing.assert_close(*results)
