@@ -6,13 +6,13 @@ the prepared set. It finds the subject by itself afterwards, and needs no other 
 Training downloads DINOv2-small (88 MB) and MobileNetV4 (15 MB) once, both Apache-2.0.
 Expects data/video, a set from keypoint-zoo prepare video; name another with --data PATH. Keep its
 recordings in their place, since the student also learns what surrounds the subject.
-DINOv2 sees at most 320 frames. If the camera looks from above, add rotation=180.
+DINOv2 sees at most 320 frames.
 """
 
 image_size = 128
 num_landmarks = 24
 width = 24  # channels of the finest features
-rotation = 15.0  # degrees by which a view is rotated to either side
+rotation = None  # degrees of a view to either side; by default 15, or 180 if the masks turn round
 
 model = dict(
     type="pipelines/student",

@@ -1,7 +1,7 @@
 """A small U-Net that learns the landmarks of discovery_frames.py; it needs no backbone.
 
 No paper. discovery_frames.py is trained first if missing; keypoint-zoo distill runs this config
-with any other model as the teacher. Expects data/video and, for a score beside the teacher's,
+on photographs, with any teacher. Expects data/video and, for a score beside the teacher's,
 data/labelled, as discovery_frames.py does. Hardware: a CPU.
 """
 

@@ -1,6 +1,6 @@
 """The network of discovery_student.py, which learns the points that another model has found.
 
-No paper has this design. keypoint-zoo distill --standalone runs it with any model as the teacher.
+No paper has this design. keypoint-zoo distill runs it on a video, with any model as the teacher.
 Expects data/video, a set from keypoint-zoo prepare video, and the teacher's points in some of its
 frames as data/teacher.csv. It downloads MobileNetV4 once (15 MB, Apache-2.0). Hardware: a CPU.
 """

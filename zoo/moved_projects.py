@@ -9,9 +9,7 @@ from pathlib import Path, PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
 
 from registry.framing import unwrap_node
-
-SPLITS = ("train", "fit", "test")
-PATH_KEYS = ("root", "annotations")
+from registry.training.networks import PATH_KEYS, SPLITS
 
 
 def frames_key(cfg: Mapping[str, Any], split: str = "train") -> str:

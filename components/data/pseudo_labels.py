@@ -1,4 +1,4 @@
-"""Images of a dataset, labelled once by a teacher model."""
+"""Let a teacher label images, and select the points that a student may learn."""
 
 from __future__ import annotations
 
@@ -106,8 +106,8 @@ def label_views(
         return xy
 
     found = spline(mirror(need(teacher.predict(views), "landmarks").xy.float()))
-    median, agree = find_consensus(found.cpu().numpy(), 2 * max_disagreement)
-    labels = found.new_tensor(np.where(agree[:, None], median, np.nan))
+    views_xy = found.cpu().numpy()
+    labels = found.new_tensor(select_labels(views_xy, max_distance=2 * max_disagreement))
     keypoints = mirror(spline.invert(labels.expand_as(found)))
     return Batch(driving=views, keypoints=keypoints, visible=(keypoints.abs() <= 1).all(-1).float())
 
@@ -117,12 +117,22 @@ def shrink(images: Tensor, size: int) -> Tensor:
     return images if images.shape[-2:] == (size, size) else F.adaptive_avg_pool2d(images, size)
 
 
-def find_consensus(views: NDArray[Any], max_distance: float) -> tuple[NDArray[Any], NDArray[Any]]:
-    """Return the median of some predictions, and whether two thirds of them lie near it.
+def select_labels(
+    views: NDArray[Any], *, max_distance: float = np.inf, min_score: Any = 0.0
+) -> NDArray[Any]:
+    """Return the median of a teacher's points in some views of a frame; NaN where it is unsure.
+
+    Args:
+        views: x, y and, if the teacher has one, its score. A score of NaN counts as sure.
+        max_distance: two thirds of the views must lie this near their median.
+        min_score: the least median score, as one number or (K,).
 
     Shapes:
-        views (V, K, C), whose first two channels are x and y -> (K, C), and (K,) bool
+        views (V, ..., K, 2 or 3) -> (..., K, 2)
     """
     median = np.median(views, axis=0)
-    distances = np.linalg.norm(views[..., :2] - median[:, :2], axis=-1)
-    return median, np.quantile(distances, AGREEING_SHARE, axis=0) < max_distance
+    distances = np.linalg.norm(views[..., :2] - median[..., :2], axis=-1)
+    is_sure = np.quantile(distances, AGREEING_SHARE, axis=0) < max_distance
+    if views.shape[-1] > 2:
+        is_sure &= ~(median[..., 2] < min_score)
+    return np.where(is_sure[..., None], median[..., :2], np.nan)

@@ -10,6 +10,11 @@ import numpy as np
 from components.data.media.resize import fit_image
 from components.data.motion.keyframe_choice import FrameId
 from components.data.store.reader import FrameStore
+from components.data.store.view_direction import (
+    ANY_ROTATION_DEG,
+    UPRIGHT_ROTATION_DEG,
+    is_seen_from_above,
+)
 from components.data.students.stored_examples import read_examples, select_sure, to_example
 from components.data.students.views import Views
 from registry.data.map_style import MapStyleDataset
@@ -52,6 +57,7 @@ class SubjectViews(MapStyleDataset):
             ``keypoint-zoo prepare video``.
         image_size: side of the views.
         rotation: the most degrees by which a view is turned; 180 for a camera that looks down.
+            None gives that if the main axis of the masks takes all directions, and otherwise 15.
         max_frames: the most items of ``frame_dataset`` that are used, evenly spaced.
         mask_frames: so many frames from all over the set are added, which teach only the mask.
         points_ratio: the items with points are repeated until they are so many times those.
@@ -75,7 +81,7 @@ class SubjectViews(MapStyleDataset):
         *,
         frame_dataset: ImageDataset,
         image_size: int,
-        rotation: float = 15.0,
+        rotation: float | None = 15.0,
         max_frames: int = 480,
         mask_frames: int = 120,
         points_ratio: float = 2.0,
@@ -95,6 +101,8 @@ class SubjectViews(MapStyleDataset):
         self.flip_pairs = self.frame_dataset.flip_pairs
         self.skipped_clips = getattr(frame_dataset, "skipped_clips", [])
         self.image_size, self.crop_scale = image_size, store.crop_scale
+        if rotation is None:
+            rotation = ANY_ROTATION_DEG if is_seen_from_above(store) else UPRIGHT_ROTATION_DEG
         self._store, self._rotation = store, rotation
         indices = evenly_spaced(len(frame_dataset), max_frames)
         locate = cast(Any, frame_dataset)._locate

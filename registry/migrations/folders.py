@@ -11,8 +11,8 @@ from registry.migrations.configs import migrate_components, migrate_config, pars
 def migrate_fit_settings(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ``trials/settings.json`` of a folder of ``fit`` in today's form."""
     release = parse_release(stored.get("release"))
-    # Up to 0.6.0, frozen networks ran in float32, and validation did not choose the bottleneck.
-    settings = {"precision": "float32", "compares_bottlenecks": False, **stored}
+    # Up to 0.6.0, frozen networks ran in float32.
+    settings = {"precision": "float32", **stored}
     if "configs" in stored:
         configs = stored["configs"].items()
         settings["configs"] = {part: migrate_config(cfg, release) for part, cfg in configs}

@@ -43,7 +43,7 @@ from tests.support.tiny import flow, students
 from tests.support.tiny.discovery import BACKBONE, write_photographs
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk
-from tests.zoo.distillation import test_standalone
+from tests.zoo.distillation import test_student
 from tests.zoo.fewshot import test_detection, test_fit, test_student_recipe
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
@@ -453,7 +453,7 @@ def test_a_finder_teaches_a_student_which_distill_adapts(gpus, tmp_path):
             "data.train.annotations": str(tmp_path / "data/teacher.csv"),
         },
     )
-    words = ["distill", "teacher", "data/video", "--standalone"]
+    words = ["distill", "teacher", "data/video"]
     on_second_gpu(gpus, tmp_path, *words, "--cfg-options", "train.iterations=1")
 
 
@@ -461,13 +461,13 @@ def test_a_finder_teaches_a_student_which_distill_adapts(gpus, tmp_path):
 def masked_walk(tmp_path_factory):
     """A folder with ``clip.mp4``, its ``set`` with masks, and ``labels.csv``."""
     folder = tmp_path_factory.mktemp("masked_walk")
-    test_standalone.prepare(folder, students.draw(test_standalone.walk, 12))
+    test_student.prepare(folder, students.draw(test_student.walk, 12))
     test_student_recipe.write_labels(folder / "labels.csv", (0, 5, 10))
     return folder
 
 
 STUDENTS = {
-    "train discovery_student --data set --work-dir": test_standalone.DISCOVERY,
+    "train discovery_student --data set --work-dir": test_student.DISCOVERY,
     "fit set --labels labels.csv --config named_student --out": {
         **test_student_recipe.TINY,
         "train.iterations": 2,

@@ -1,9 +1,9 @@
 """Distil a model into a fast network, or adapt it to a video.
 
-  keypoint-zoo distill named-person-v2 clip.mp4 --standalone --out work_dirs/my
+  keypoint-zoo distill named-person-v2 clip.mp4 --out work_dirs/my
   keypoint-zoo predict work_dirs/my clip.mp4 --out results
 
-With --standalone, the result is a student: one small network that finds, masks
+For a video, the result is a student: one small network that finds, masks
 and poses the subject of these recordings, and needs no other network. A student
 as the teacher is adapted to them.
 
@@ -11,15 +11,15 @@ as the teacher is adapted to them.
   keypoint-zoo distill work_dirs/discovery_pose photos --out work_dirs/small
   keypoint-zoo predict work_dirs/small clip.mp4 --out results
 
-Otherwise it trains the config distilled_frames, which takes crops if its
-teacher does. Either way, images are rotated by up to 15 degrees; if the subject
-faces any direction, add --cfg-options rotation=180. Repeat the command to
-resume after an interruption.
+For photographs, it trains a U-Net with the config distilled_frames, which takes
+crops if its teacher does. If their subject faces any direction, add
+--cfg-options rotation=180. Repeat the command to resume after an interruption.
 
   keypoint-zoo distill named-rodent-v2 clip.mp4 --out work_dirs/adapted
 
-A model with a detector, given whole frames, is adapted instead: it goes on
-learning from the points that it is sure of, with the config named_frames.
+A model with a detector of animals is adapted to whole frames instead, unless
+--subject chooses one: it goes on learning from the points that it is sure of,
+with the config named_frames.
 """
 
 from __future__ import annotations
@@ -50,11 +50,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         default="work_dirs/distilled",
         help="output folder (default: %(default)s)",
     )
-    parser.add_argument(
-        "--standalone",
-        action="store_true",
-        help="make a student that finds and masks its subject by itself",
-    )
     parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)
@@ -67,7 +62,6 @@ def run(
     out: str,
     cfg_options: Sequence[str],
     device: str | None = None,
-    standalone: bool = False,
     subject: str | None = None,
 ) -> CommandResult:
     """Run the command."""
@@ -76,15 +70,7 @@ def run(
     from zoo.distillation.distill import distill
 
     try:
-        job = distill(
-            teacher,
-            data,
-            out,
-            options=cfg_options,
-            device=device,
-            standalone=standalone,
-            subject=subject,
-        )
+        job = distill(teacher, data, out, options=cfg_options, device=device, subject=subject)
     except Interrupted as stop:
         document = {"checkpoint": os.path.normpath(stop.checkpoint)}
         return CommandResult(document, ["Stopped. The same command continues."], 128 + stop.signal)

@@ -19,11 +19,11 @@ Ctrl-C keeps it. Repeat the command to resume, also after moving DATA and
 --out, or repeat it with more --minutes to train further. It runs a process on
 each core or visible GPU, up to four cores; --device cuda:N uses one GPU.
 
-For training, images are rotated in any direction unless the labels show an
-upright subject; --cfg-options rotation=180, or 15, overrides this. The configs
-named_student and named_ensemble_v2 list the models' parts. Replace one in a
-copy of such a file (--config). Most options, such as model.prior=none, are the
-ensemble's and select it, unless you also give --config named_student.
+For training, images are rotated in any direction unless the labels and masks
+show an upright subject; --cfg-options rotation=180, or 15, overrides this.
+The configs named_student and named_ensemble_v2 list the models' parts. Replace
+one in a copy of such a file (--config). Options never change the recipe: choose
+the ensemble with --config named_ensemble_v2 to give it its own options.
 """
 
 from __future__ import annotations

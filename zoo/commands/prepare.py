@@ -265,10 +265,11 @@ def _suggest_commands(prepared: PreparedSet) -> list[str]:
     has_masks = any(store.subject_png(clip, 0) is not None for clip in range(len(store.lengths)))
     follows_subject = has_masks and not store.finding(0).get("photographs")
     config = "discovery_student" if follows_subject else "discovery_pose"
+    hint = "" if follows_subject else " (append rotation=180 for a top view)"
     return [
         "next, to track body parts that you name, label them in a few frames:",
         f"  keypoint-zoo annotate {shell.quote(str(prepared))} --points nose,tail_base",
-        "or, to discover landmarks without labels (append rotation=180 for a top view):",
+        f"or, to discover landmarks without labels{hint}:",
         f"  keypoint-zoo train {config} --cfg-options {option}",
     ]
 

@@ -26,18 +26,12 @@ from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
 from registry.image_size import require_square
 from registry.instances import Detections
-from registry.io import checkpoint, provenance
+from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.runtime.progress import track_progress, write_line
 from registry.thresholds import THRESHOLDS_KEY
+from registry.training.networks import discard_checkpoint, save_weights
 from registry.type_aliases import Array
-from zoo.distillation.detectors import (
-    EMPTY_PREFIX,
-    OVERSAMPLING,
-    DetectorFrame,
-    train_detector,
-    write_frames,
-)
 from zoo.distillation.self_labels import SelfLabeller
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
@@ -46,7 +40,14 @@ from zoo.models.model import Model
 from zoo.recordings.frame import Frame
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording
-from zoo.training.part_training import discard_checkpoint, write_image_dataset
+from zoo.training.labelled_images import (
+    EMPTY_PREFIX,
+    OVERSAMPLING,
+    DetectorFrame,
+    train_detector,
+    write_frames,
+    write_image_dataset,
+)
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 NUM_FRAMES = 200  # that are labelled, from all over the recordings
@@ -61,10 +62,6 @@ DETECTOR_OUTPUTS = ("extra.center_logits", "extra.log_sides")  # which its losse
 KEYPOINT_OPTIONS = {"train.iterations": 500, "train.batch_size": 8, "train.lr": 0.002}
 NO_SCORES = {"data.fit": None, "data.test": None, "data.optional": ()}
 DETECTOR_OPTIONS = {"train.iterations": 300, "train.lr": 0.002}
-
-
-class TooFewAnimalsError(ConfigError):
-    """The model is sure of too few animals in the recordings to learn from them."""
 
 
 def can_be_adapted(model: Model) -> bool:
@@ -121,16 +118,11 @@ def prepare_adaptation(
         options: overrides of that config, which :func:`check_options` accepts.
 
     Raises:
-        TooFewAnimalsError: the model finds too few animals.
-        ConfigError: the folder is of other recordings.
+        ConfigError: the model finds too few animals.
     """
     node = {**node, **{key: None for key in ("feature_encoder", "tta_flip_pairs") if key in node}}
     variables = _get_variables(model)
     size, rotation = variables["image_size"], variables["rotation"]
-    files = [file for each in recordings for file in each.images or [each.path]]
-    inputs = {"DATA": provenance.digest_files(files)}
-    provenance.check_unchanged(folder, inputs, "Give another --out.")
-    provenance.write_record(folder, "distill", inputs)
     if not (folder / SUMMARY_FILE).is_file():
         _write_labelled_images(model, recordings, folder, size)
     found = json.loads((folder / SUMMARY_FILE).read_bytes())
@@ -142,9 +134,7 @@ def prepare_adaptation(
         weights = {k: v for k, v in model.state_dict().items() if not k.startswith("feature_")}
         adapted = _adapt_detector(model, node["instance_detector"], folder, rotation)
         weights |= {f"instance_detector.{key}": value for key, value in adapted.items()}
-        file.parent.mkdir(exist_ok=True)
-        weights = {f"pipeline.{key}": value for key, value in weights.items()}
-        checkpoint.save({"iteration": 0, "model": weights}, file)
+        save_weights(file.parent, weights)
         discard_checkpoint(folder / "detector")
     if (threshold := _calibrate_presence(node["instance_detector"], file, folder)) is not None:
         node[THRESHOLDS_KEY] = {**(node.get(THRESHOLDS_KEY) or {}), "min_presence": threshold}
@@ -244,7 +234,7 @@ def _write_labelled_images(
     counts = np.array([len(frame.crops) for each in by_recording.values() for frame in each])
     count = f"{len(points)} {noun_of(model).many} in {len(counts)} frames"
     if len(points) < MIN_ANIMALS:
-        raise TooFewAnimalsError(
+        raise ConfigError(
             f"the model is sure of only {count}, too few to adapt it. Give a longer recording, or "
             "label some frames and use fit --init."
         )

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import json
 import math
-import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 from components.data.landmark_cache import fingerprint
 from components.data.sources.find_clips import find_clips
 from components.data.store.database import STORE_FILE
-from components.data.store.reader import is_prepared
+from components.data.store.reader import FrameStore, is_prepared
 from components.data.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.config.loader import load_config
@@ -27,22 +26,23 @@ from registry.io.folders import LeftOut, claim_folder
 from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import write_line
 from registry.training.job import Job
-from registry.training.runner import train_and_evaluate
+from registry.training.networks import save_weights, train_network
 from zoo.distillation.adaptation import (
     SUMMARY_FILE,
-    TooFewAnimalsError,
     can_be_adapted,
     check_options,
     open_whole_frames,
     prepare_adaptation,
 )
-from zoo.distillation.standalone import (
+from zoo.distillation.student import (
     CROPS_DIR,
     POINTS_FILE,
-    build_standalone_config,
+    build_student_config,
+    has_masked_video,
+    is_filmed,
     prepare_data,
 )
-from zoo.distillation.students import train_student
+from zoo.inference.people import PERSON, noun_of
 from zoo.inference.predictor import Predictor
 from zoo.inference.sources import crop_and_open
 from zoo.models.load import load
@@ -53,10 +53,8 @@ from zoo.recordings.recording import Recording, check_exists, is_single_image
 BASE_CONFIG = "distilled_frames"
 TEACHER_DIR = "teacher"  # in the run's folder; holds the teacher's weights for train.init
 ADAPTATION_DIR = "adaptation"  # in the same; holds the images that the teacher has labelled
-STUDENT_OPTIONS = ("model", "width", "input_size", "image_size")  # ask for a new network
-NEW_STUDENT_NOTE = "A new network is trained instead. It has no detector, and takes crops."
-MAX_INPUT_SIZE = 128  # of the student
-SIZE_MULTIPLE = 16  # that its U-Net needs
+MAX_INPUT_SIZE = 128  # of the U-Net
+SIZE_MULTIPLE = 16  # that it needs
 
 
 @public_function
@@ -67,7 +65,6 @@ def distill(
     *,
     options: Sequence[str] | Mapping[str, Any] = (),
     device: str | None = None,
-    standalone: bool = False,
     subject: SubjectLike | None = None,
 ) -> Job:
     """Train a small network to find the landmarks of another model, or adapt one to a recording.
@@ -75,17 +72,17 @@ def distill(
     It needs no labels. The result has the teacher's landmarks, names and limbs, and needs neither
     the teacher nor its backbone. Repeat the call to resume after an interruption.
 
-    With ``standalone``, the result is a *student* of the config ``distilled_student``. It finds and
-    masks the subject of ``data`` by itself, so that predicting needs no other network. The teacher
-    sees at most 240 frames. If it is a student itself, the new one starts from its weights.
+    For a video, the result is a *student* of the config ``distilled_student``. It finds and masks
+    the subject of ``data`` by itself, so that predicting needs no other network. The teacher sees
+    at most 240 frames. If it is a student itself, the new one starts from its weights.
 
-    Otherwise a U-Net is trained with the config ``distilled_frames``. It takes what its teacher
-    takes, so recordings are first cropped for a teacher that has learned from crops. One with a
-    detector, such as ``named-rodent-v2``, is adapted instead if ``data`` shows whole frames: its
-    detector and its small network go on learning from the points that it is sure of, the latter
-    with the config ``named_frames``. Options that shape a network, such as ``width``, or that
-    only ``distilled_frames`` has, always train a new one. So does a teacher that is sure of too few
-    animals, unless its detector is made for any size. A line on stderr says why.
+    A model with a detector of animals, such as ``named-rodent-v2``, is adapted instead if ``data``
+    shows whole frames and no ``subject`` is chosen. Its detector and its small network go on
+    learning from the points that it is sure of, the latter with the config ``named_frames``.
+
+    For photographs and sets without masks, a U-Net is trained with the config ``distilled_frames``.
+    It takes what its teacher takes, so photographs are first cropped for a teacher that has learned
+    from crops.
 
     Args:
         teacher: a model, as for ``zoo.load``.
@@ -95,15 +92,14 @@ def distill(
         options: config overrides, as a mapping or as ``KEY=VALUE`` strings. With ``data.fit`` and
             ``data.test``, student and teacher are scored side by side.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
-        standalone: make a student that finds its subject by itself.
         subject: which one of a recording to crop, as for :func:`zoo.prepare`.
 
     Returns:
         The finished job, with its ``work_dir``, the ``rows`` of its scores and its ``summary``.
 
     Raises:
-        ConfigError: the teacher has no landmarks, or is sure of too few animals and so refused,
-            or ``out`` holds another model, or has learned from another teacher or other images.
+        ConfigError: the teacher has no landmarks, or is sure of too few animals, or ``out``
+            holds another model, or has learned from another teacher or other images.
     """
     model, out = load(teacher), Path(out)
     overrides = dict(options if isinstance(options, Mapping) else parse_options(options))
@@ -111,156 +107,71 @@ def distill(
     subject = None if subject is None else format_selection(subject)
     if subject is not None and is_prepared(data):
         raise ConfigError(f"'{data}' is cropped already. Give the recording, or no --subject.")
-    _check_kind(out, standalone)
-    if standalone:
-        return _distill_standalone(model, teacher, data, out, overrides, device, subject)
-    recordings = _find_recordings_to_adapt(model, teacher, data, out, overrides)
-    crops = "data.train.root" not in overrides and _needs_crops(model, data, out)
+    if model.preprocess is None or not hasattr(model, "predict"):
+        raise ConfigError(f"'{teacher}' finds no landmarks in images, so it cannot teach.")
+    if Path(teacher).resolve() == out.resolve():
+        provenance.check_owner(out, "distill", "--out")
+        raise ConfigError(f"'{out}' is the teacher's own folder. Give another --out.")
+    clips = [] if is_prepared(data) else find_clips(data, skipped=[], left_out=LeftOut(OSError))
+    files = [
+        f for clip in clips for f in dict.fromkeys(clip.paths) if out.absolute() not in f.parents
+    ]
+    is_video = is_filmed(clips[0].paths) if clips else has_masked_video(FrameStore(data))
+    # A student suits one person, whereas the detector of animals also keeps several apart.
+    wants_student = is_video and (subject is not None or noun_of(model) is PERSON)
+    recordings = (
+        [] if wants_student or not can_be_adapted(model) else open_whole_frames(model, data)
+    )
+
+    @contextmanager
+    def begin(derives_data: bool = True) -> Iterator[None]:
+        """Claim the folder, once the options have proved right."""
+        with claim_folder(out, owner="distill", reentrant=True), use_device(device):
+            _save_teacher(model, out)
+            if derives_data:
+                _keep_to_data(files or [data / STORE_FILE], subject, out)
+            model.to(select_device())
+            yield
+
+    if is_video and not recordings:
+        cfg = build_student_config(model, teacher, data, out, overrides, TEACHER_DIR)
+        with begin():
+            prepare_data(model, data, out, subject)
+            return train_network(cfg, out, command="distill")
+    crops = "data.train.root" not in overrides and _needs_crops(model, data, clips)
     if subject is not None and (recordings or not crops):
-        raise ConfigError("--subject has no effect, since nothing is cropped. Add --standalone.")
+        raise ConfigError("--subject has no effect, since nothing is cropped. Leave it out.")
+    if recordings:
+        check_options(model, overrides)
+        with begin():
+            cfg = _adapt(model, teacher, recordings, out / ADAPTATION_DIR, overrides)
+            return train_network(cfg, out, command="distill")
     root = out.absolute() / CROPS_DIR if crops else data
-    student_options = {"data.train.root": str(root), **overrides}
-    cfg = None if recordings else _build_config(model, teacher, student_options)
-    with claim_folder(out, owner="distill", reentrant=True):
-        _save_teacher(model, out)
-        if cfg is None:
-            try:
-                cfg = _adapt(model, teacher, recordings, out / ADAPTATION_DIR, overrides, device)
-            except TooFewAnimalsError as error:
-                # A detector for any size is made for whole frames, which a student cannot replace.
-                if model.instance_detector.any_size:
-                    raise
-                write_line(f"{error} {NEW_STUDENT_NOTE}")
-                shutil.rmtree(out / ADAPTATION_DIR)
-                cfg = _build_config(model, teacher, student_options)
-        if crops and not (out / ADAPTATION_DIR).is_dir():
-            _keep_to_data(data, subject, out)
-            # After that file, the crops are whole, wherever the data are now.
-            if not (out / "last.pth").is_file():
-                with use_device(device):
-                    _crop_as_teacher(model, data, out, subject)
-        return _train(cfg, out, device)
+    cfg = _build_config(model, teacher, {"data.train.root": str(root), **overrides})
+    with begin(derives_data=crops):
+        # After that file, the crops are whole, wherever the data are now.
+        if crops and not (out / "last.pth").is_file():
+            write_line(f"{data}: cropping to the subject, as in the teacher's training.")
+            predictor = Predictor(model, subject=subject)
+            crop_and_open(predictor, data, root, LeftOut(OSError, ValueError))
+        return train_network(cfg, out, command="distill")
 
 
-def _train(cfg: dict[str, Any], out: Path, device: str | None) -> Job:
-    options = {"device": device, "init_root": out, "command": "distill"}
-    return train_student(cfg, out, train_and_evaluate, **options)
-
-
-def _check_kind(out: Path, standalone: bool) -> None:
-    """Raise ConfigError if a folder was begun with the other choice of ``standalone``."""
-    was_standalone = (out / POINTS_FILE).is_file()
-    has_begun = was_standalone or (out / "last.pth").is_file() or (out / ADAPTATION_DIR).is_dir()
-    if has_begun and was_standalone != standalone and (out / TEACHER_DIR).is_dir():
-        how = "with" if was_standalone else "without"
-        raise ConfigError(f"'{out}' was begun {how} --standalone. Give another --out.")
-
-
-def _keep_to_data(data: Path, subject: str | None, out: Path) -> None:
+def _keep_to_data(files: Sequence[Path], subject: str | None, out: Path) -> None:
     """Raise ConfigError before other data can change the crops or the points that a folder has."""
-    if is_prepared(data):
-        files = [data / STORE_FILE]
-    else:
-        clips = find_clips(data, skipped=[], left_out=LeftOut(OSError))
-        files = [file for clip in clips for file in dict.fromkeys(clip.paths)]
-        files = [file for file in files if out.absolute() not in file.parents]
     inputs = {"the data": provenance.digest_files(files), "--subject": subject}
-    if (out / CROPS_DIR).is_dir() or (out / POINTS_FILE).is_file():
+    if any((out / name).exists() for name in (CROPS_DIR, POINTS_FILE, ADAPTATION_DIR)):
         provenance.check_unchanged(out, inputs, "Give another --out.")
     provenance.write_record(out, "distill", inputs)
 
 
-def _distill_standalone(
-    model: Model,
-    ref: str | Path,
-    data: Path,
-    out: Path,
-    options: Mapping[str, Any],
-    device: str | None,
-    subject: str | None,
-) -> Job:
-    _check_can_teach(model, ref)
-    if Path(ref).resolve() == out.resolve():
-        raise ConfigError(f"'{out}' is the teacher's own folder. Give another --out.")
-    cfg = build_standalone_config(model, ref, data, out, options, TEACHER_DIR)
-    with claim_folder(out, owner="distill", reentrant=True):
-        _save_teacher(model, out)
-        _keep_to_data(data, subject, out)
-        with use_device(device):
-            prepare_data(model.to(select_device()), data, out, subject)
-        return _train(cfg, out, device)
-
-
-def _needs_crops(model: Model, data: Path, out: Path) -> bool:
-    """Return whether the teacher has learned from crops, and the data are whole frames."""
-    if is_prepared(data) or model.preprocess is None or not model.takes_crops:
+def _needs_crops(model: Model, data: Path, clips: Sequence[Any]) -> bool:
+    """Return whether the teacher has learned from crops, and the clips are whole frames."""
+    if not clips or model.preprocess is None or not model.takes_crops or is_single_image(data):
         return False
-    if (out / "last.pth").is_file():  # a run goes on as it has begun
-        return (out / CROPS_DIR).is_dir()
-    if is_single_image(data):
-        return False
-    if model.preprocess.crop_at_inference:
-        return True
     # As in `predict`, such a model takes square images for crops.
-    [clip, *_] = find_clips(data, skipped=[], left_out=LeftOut(OSError))
-    size = clip.size(0)
-    return max(size) > MAX_CROP_ASPECT * min(size)
-
-
-def _crop_as_teacher(model: Model, data: Path, out: Path, subject: str | None) -> None:
-    write_line(f"{data}: cropping to the subject, as in the teacher's training.")
-    predictor = Predictor(model.to(select_device()), subject=subject)
-    crop_and_open(predictor, data, out / CROPS_DIR, LeftOut(OSError, ValueError))
-
-
-def _check_can_teach(model: Model, ref: str | Path) -> None:
-    if model.preprocess is None or not hasattr(model, "predict"):
-        raise ConfigError(f"'{ref}' finds no landmarks in images, so it cannot teach.")
-
-
-def _find_recordings_to_adapt(
-    model: Model, ref: str | Path, data: Path, out: Path, options: Mapping[str, Any]
-) -> list[Recording]:
-    """Return the recordings to adapt a model to; none if it is to teach a new network.
-
-    If the model has a detector, a line on stderr says why it is not adapted.
-    """
-    has_student = (out / "last.pth").is_file() and not (out / ADAPTATION_DIR).is_dir()
-    if model.instance_detector is None or has_student:
-        return []
-    if not can_be_adapted(model):
-        reason = "its detector cannot be trained further"
-    elif key := _find_student_option(model, ref, options):
-        reason = f"the option {key} is one of {BASE_CONFIG}"
-    elif recordings := open_whole_frames(model, data):
-        return recordings
-    else:
-        reason = f"'{data.name}' holds crops or several clips, and no recording of whole frames"
-    write_line(f"{ref} is not adapted, since {reason}. {NEW_STUDENT_NOTE}")
-    return []
-
-
-def _find_student_option(model: Model, ref: str | Path, options: Mapping[str, Any]) -> str | None:
-    """Return an option that only makes sense for a new network, if there is one.
-
-    Raises:
-        ConfigError: neither config takes the options.
-    """
-    for key in options:
-        if key.partition(".")[0] in STUDENT_OPTIONS:
-            return key
-    earlier: dict[str, Any] = {}
-    for key, value in options.items():
-        earlier[key] = value
-        try:
-            check_options(model, earlier)
-        except ConfigError as error:
-            try:
-                _build_config(model, ref, options)
-            except ConfigError:
-                raise error from None
-            return key
-    return None
+    size = clips[0].size(0)
+    return model.preprocess.crop_at_inference or max(size) > MAX_CROP_ASPECT * min(size)
 
 
 def _adapt(
@@ -269,13 +180,10 @@ def _adapt(
     recordings: Sequence[Recording],
     folder: Path,
     options: Mapping[str, Any],
-    device: str | None,
 ) -> dict[str, Any]:
     """Adapt the model's detector, and return the config that adapts its keypoints."""
     node, outer = describe_as_part(ref, model.package, "teacher")
-    with use_device(device):
-        model.to(select_device())
-        cfg = prepare_adaptation(model, node, recordings, folder, options)
+    cfg = prepare_adaptation(model, node, recordings, folder, options)
     # The adapted model has the teacher's own parts, but for the head on pretrained features.
     rows = [{**row, "part": row["part"].partition(".")[2]} for row in outer["pretrained_backbones"]]
     kept = [row for row in rows if cfg["model"].get(row["part"].partition(".")[0])]
@@ -285,7 +193,6 @@ def _adapt(
 
 def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the base config with the model as its teacher."""
-    _check_can_teach(model, ref)
     assert model.preprocess is not None
     size = require_square(model.preprocess.image_size, f"distilling '{ref}'")
     keypoints = model.keypoints
@@ -339,4 +246,4 @@ def _save_teacher(model: Model, out: Path) -> None:
     if started and fingerprint(checkpoint.load(file)["model"], "") != fingerprint(weights, ""):
         raise ConfigError(f"'{out}' has learned from another teacher. Give another --out.")
     if not started:
-        checkpoint.save({"iteration": 0, "config": json.dumps({}), "model": weights}, file)
+        save_weights(file.parent, model.state_dict())

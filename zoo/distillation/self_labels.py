@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.labels import Labels, make_labels
-from components.data.pseudo_labels import find_consensus
+from components.data.pseudo_labels import select_labels
 from components.ops.flips import flip_order
 from registry.instances import Detections
 from registry.type_aliases import Array
@@ -38,7 +38,7 @@ class SelfLabeller:
         self.detection, self.pose = TopDown.of_model(model), PoseEstimator(model)
         self.zoom = choose_zoom(self.detection, self.pose, frames[:NUM_ZOOM_FRAMES])
         self._names, pairs = model.keypoints["names"], model.keypoints["flip_pairs"]
-        self._mirrored_order = flip_order(model.keypoints["count"], pairs) if pairs else None
+        self._is_mirrored, self._mirrored_order = bool(pairs), flip_order(len(self._names), pairs)
 
     def __call__(self, frame: Frame) -> Labels:
         """Return the animals of a frame, the clearest first, with their crops and sure points.
@@ -47,27 +47,31 @@ class SelfLabeller:
         """
         [found] = self.detection.detect([frame], self.zoom)
         found = self.detection.shortlist(found)[:MAX_INSTANCES]
-        rows = [self._label(frame, found[index : index + 1]) for index in range(len(found))]
         count = self.pose.shape[0]
-        peaks = np.reshape([points for points, _ in rows], (-1, count, 1, 3)).astype(np.float32)
-        is_sure = np.reshape([sure for _, sure in rows], (-1, count)).astype(bool)
+        views = np.empty((len(SCALES) * (2 if self._is_mirrored else 1), len(found), count, 3))
+        xy = np.empty((len(found), count, 2), np.float32)
+        for row, side in enumerate(found.sides):
+            views[:, row] = self._look(frame, found[row : row + 1])
+            xy[row] = select_labels(
+                views[:, row], max_distance=MAX_DISAGREEMENT * side, min_score=MIN_POINT_SCORE
+            )
+        peaks = np.median(views, axis=0)[:, :, None].astype(np.float32)
         order = self.detection.choose(Estimates.of_frame(found.scores, found.sides, peaks))
-        rows_kept = [row for row in order if is_sure[row].mean() >= MIN_SURE_SHARE]
-        xy = np.where(is_sure[..., None], peaks[:, :, 0, :2], np.nan)[rows_kept]
+        rows_kept = [row for row in order if np.isfinite(xy[row, :, 0]).mean() >= MIN_SURE_SHARE]
+        xy = xy[rows_kept]
         centers, sides = found.centers[rows_kept].astype(float), found.sides[rows_kept, None]
         boxes = np.hstack((centers + 0.5 - sides / 2, sides, sides))
         return make_labels(self._names, [""] * len(xy), xy, boxes=boxes)
 
-    def _label(self, frame: Frame, found: Detections) -> tuple[Array, Array]:
-        """Return x, y and score (K, 3) of one detection, and which points (K,) are sure."""
+    def _look(self, frame: Frame, found: Detections) -> Array:
+        """Return x, y and score (V, K, 3) of one detection in all its views."""
         scaled = (replace(found, sides=scale * found.sides) for scale in SCALES)
         crops = [self.detection.crop(frame, each)[0] for each in scaled]
-        views = self.pose.estimate(crops)[0][:, :, 0]
-        if self._mirrored_order is not None:
+        views: Array = self.pose.estimate(crops)[0][:, :, 0]
+        if self._is_mirrored:
             mirrored = self.pose.estimate([_mirror(crop) for crop in crops])[0][:, :, 0]
             views = np.concatenate((views, mirrored[:, self._mirrored_order]))
-        points, agree = find_consensus(views, MAX_DISAGREEMENT * found.sides[0])
-        return points, agree & (points[:, 2] >= MIN_POINT_SCORE)
+        return views
 
 
 def _mirror(crop: Frame) -> Frame:

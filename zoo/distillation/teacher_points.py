@@ -14,6 +14,7 @@ from components.data.formats.labels import make_labels
 from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
 from components.data.motion.keyframe_choice import FrameId, select_spans
 from components.data.motion.windows import box_centers, mask_box, window_around
+from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore
 from components.data.students.following import Observer
 from components.data.students.stored_examples import iter_originals, select_sure
@@ -74,10 +75,10 @@ def write_teacher_points(model: Model, store: FrameStore, file: Path) -> None:
     write_line(f"the teacher has found its points in {len(found)} of {len(places)} frames")
     points = np.stack(list(found.values()))
     scores = points[..., 2]
-    if np.isfinite(scores).any():
-        points[scores < MIN_RELATIVE_SCORE * np.nanmedian(scores)] = np.nan
+    usual = np.nanmedian(scores) if np.isfinite(scores).any() else 0
+    xy = select_labels(points[None], min_score=MIN_RELATIVE_SCORE * usual)
     names = [f"{store.name(clip)}/{store.frame_name(clip, t)}" for clip, t in found]
-    write_csv(file, make_labels(model.keypoints["names"], names, points[..., :2]))
+    write_csv(file, make_labels(model.keypoints["names"], names, xy))
 
 
 def _iter_views(model: Model, store: FrameStore, places: Sequence[FrameId]) -> Iterator[View]:

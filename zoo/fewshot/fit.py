@@ -46,7 +46,7 @@ from zoo.fewshot.labels.undecided import find_undecided_names
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
-from zoo.fewshot.planning.recipe_choice import choose_recipe, find_obstacle
+from zoo.fewshot.planning.recipe_choice import choose_recipe, find_obstacle, load_chosen_recipe
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, Recipe, load_recipe
 from zoo.fewshot.status import Status
@@ -108,9 +108,8 @@ def fit(
             ``train.iterations`` scales all trainings, and ``train.seed`` and ``train.amp`` apply to
             all.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
-        config: name or path of the recipe. Default: by the data, as above. Any option but
-            ``rotation``, ``flip_pairs``, ``train.iterations`` and ``train.seed`` selects the
-            ensemble, and ``init`` and ``plan`` keep their kind.
+        config: name or path of the recipe. Default: by the data, as above. ``init`` and ``plan``
+            keep their kind, and an option that only the other recipe has is refused.
         minutes: the time that all calls for ``out`` may take together, on this device. A larger
             number continues a finished run. Default: a number of steps that follows from the
             labels and the kind of device.
@@ -134,8 +133,10 @@ def fit(
             settings.check_folder(out)
             labels, store = open_labelled(data, labels)
             initial = None if init is None else load(init)
-            recipe = recipe or load_recipe(choose_recipe(store, out, given, initial, plan), given)
-            recipe.check()
+            if recipe is None:
+                recipe = load_chosen_recipe(choose_recipe(store, out, initial, plan), given)
+            else:
+                recipe.check()
             if recipe.is_student and (obstacle := find_obstacle(store)):
                 raise ConfigError(
                     f"a student cannot learn '{data}', since {obstacle}. Give --config "

@@ -21,7 +21,8 @@ from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.sections import SECTION_NAMES, is_recipe
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import is_pair, require_square
-from zoo.moved_projects import PATH_KEYS, frames_key
+from registry.training.networks import PATH_KEYS
+from zoo.moved_projects import frames_key
 
 DEFAULT_RECIPE = "named_ensemble_v2"
 STUDENT_RECIPE, STUDENT_TYPE = "named_student", "pipelines/student"

@@ -49,7 +49,6 @@ from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
-BOTTLENECKS_KEY = "compares_bottlenecks"
 STUDENT_KEY = "is_student"
 WITHOUT_DOWNLOAD = (
     "Training from scratch needs no download, but is worse on photographs and on other recordings: "
@@ -121,7 +120,6 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     settings["labels"] = digest_labels(store)
     settings[STUDENT_KEY] = recipe.model.get("type") == STUDENT_TYPE
     settings[PRECISION_KEY] = requested_precision()
-    settings[BOTTLENECKS_KEY] = compares_bottlenecks(out)
     stored = _read(out) or None
     settings["release"] = provenance.RELEASE
     finished = _finished_parts(out)
@@ -185,11 +183,6 @@ def settle_precision(out: Path, recipe: Recipe, store: FrameStore) -> str:
     for line in describe_precisions(plan.networks):
         write_line(line)
     return plan.precision
-
-
-def compares_bottlenecks(out: Path) -> bool:
-    """Return whether validation may choose the bottleneck, as when the folder began."""
-    return bool(_read(out).get(BOTTLENECKS_KEY)) or not has_begun(out)
 
 
 def trains_student(out: Path) -> bool:

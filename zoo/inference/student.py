@@ -33,8 +33,8 @@ from zoo.results.masks import ABSENT, Masks, MaskSpool
 from zoo.results.tracks import Tracks
 
 ADAPT_HINT = (
-    "If the subject is there in a new view, adapt the model: `keypoint-zoo distill MODEL RECORDING "
-    "--standalone`. For another subject, make a new student."
+    "If the subject is there in a new view, adapt the model: `keypoint-zoo distill MODEL "
+    "RECORDING`. For another subject, make a new student."
 )
 LABEL_HINT = (
     "If the subject is there, add this recording to the model's set, label it, and continue with "

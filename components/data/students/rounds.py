@@ -25,10 +25,11 @@ from registry.image_size import require_square
 from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.runtime.allocator import stop_keeping_memory
-from registry.runtime.device import select_device
+from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.workers import open_pool
-from registry.training.runner import Interrupted, train
+from registry.training.networks import train_network
+from registry.training.runner import Interrupted
 
 EXAMPLES_FILE, FRAMES_FILE = "examples.npz", "frames.json"
 TRAINED_PARTS = ("encoder", "subject_head")
@@ -114,8 +115,8 @@ def _train_apart(cfg: Mapping[str, Any], folder: Path, device: str) -> None:
 
 def _run(cfg: Mapping[str, Any], folder: Path, device: str | None) -> None:
     try:
-        with checkpoint.keep_rng_state():
-            train(cfg, folder, resume="auto", device=device, trial_step=False)
+        with checkpoint.keep_rng_state(), use_device(device):
+            train_network(cfg, folder, trial_step=False)
     except Interrupted as stop:
         raise KeyboardInterrupt from stop
     finally:

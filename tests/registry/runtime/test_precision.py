@@ -229,13 +229,11 @@ def test_a_run_ends_in_the_precision_in_which_it_began(tmp_path):
     assert not torch.equal(resumed[key], run("exact", 4, "float32")[key])
 
 
-def test_fit_keeps_the_precision_and_the_choices_of_a_folder_that_has_begun(tmp_path, monkeypatch):
+def test_fit_keeps_the_precision_of_a_folder_that_has_begun(tmp_path, monkeypatch):
     pretend(monkeypatch, int8=True)
     recipe = SimpleNamespace(model={})
     assert settings.settle_precision(tmp_path, recipe, None) == "int8"
-    assert settings.compares_bottlenecks(tmp_path)
     monkeypatch.setattr(settings, "has_begun", lambda out: True)
-    assert not settings.compares_bottlenecks(tmp_path)
     assert settings.settle_precision(tmp_path, recipe, None) == "float32"  # as all folders of 0.6.0
     file = tmp_path / settings.SETTINGS_FILE
     file.parent.mkdir()

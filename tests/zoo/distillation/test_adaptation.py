@@ -92,7 +92,7 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
 
     weights = (out / "last.pth").read_bytes()
     clip(other := tmp_path / "other.mp4", seed=1)
-    with pytest.raises(ConfigError, match="content of DATA has changed"):
+    with pytest.raises(ConfigError, match="content of the data has changed"):
         distill(RODENT, other, out, options=SHORT)
     with pytest.raises(ConfigError, match="another teacher"):
         distill("keypointgan-puppets", video, out, options=SHORT)
@@ -112,10 +112,13 @@ def test_a_recording_without_animals_is_refused(tmp_path):
 
 
 @pytest.mark.slow
-def test_options_of_a_network_ask_for_a_new_student(tmp_path):
-    clip(video := tmp_path / "clip.mp4", 8)
-    distill(RODENT, video, tmp_path / "new", options={"width": 4, "train.iterations": 1})
-    assert type(zoo.load(tmp_path / "new")).__name__ == "Distillation"
+@pytest.mark.parametrize(("teacher", "subject"), [("named-person-v2", None), (RODENT, "20,20")])
+def test_a_person_or_a_chosen_subject_gets_a_student(teacher, subject, tmp_path, monkeypatch):
+    clip(video := tmp_path / "clip.mp4", 2)
+    monkeypatch.setattr("zoo.distillation.distill.prepare_data", lambda *_: None)
+    monkeypatch.setattr("zoo.distillation.distill.train_network", lambda cfg, *_, **__: cfg)
+    cfg = distill(teacher, video, tmp_path / "new", subject=subject)
+    assert cfg["model"]["type"] == "pipelines/student"
 
 
 @pytest.mark.slow
@@ -131,29 +134,6 @@ def test_a_model_with_another_detector_is_not_adapted():
     assert adaptation.can_be_adapted(model)
     model.instance_detector = torch.nn.Identity()
     assert not adaptation.can_be_adapted(model)
-
-
-@pytest.mark.exhaustive
-@pytest.mark.parametrize(
-    ("options", "reason"),
-    [({}, "too few to adapt it"), ({"losses.distillation.weight": 2}, "losses.distillation")],
-)
-def test_a_teacher_that_is_not_adapted_says_so_and_teaches(options, reason, tmp_path, capsys):
-    clip(video := tmp_path / "clip.mp4", 4)
-    of_one_size = zoo.load(RODENT, overrides={"instance_detector.any_size": False})  # as of `fit`
-    teacher = zoo.save(of_one_size, tmp_path / "teacher", name="teacher", license="mit")
-    short = {"train.iterations": 1, "train.batch_size": 2, "train.amp": False, **options}
-    distill(teacher, video, tmp_path / "new", options=short)
-    assert reason in capsys.readouterr().err
-    assert type(zoo.load(tmp_path / "new")).__name__ == "Distillation"
-
-    (moved := tmp_path / "moved").mkdir()
-    video, out = video.rename(moved / "clip.mp4"), (tmp_path / "new").rename(moved / "new")
-    distill(teacher, video, out, options={**short, "train.iterations": 2})
-    assert "from iteration 1 to 2" in capsys.readouterr().err
-    clip(other := tmp_path / "other.mp4", 4, seed=1)
-    with pytest.raises(ConfigError, match="has changed"):
-        distill(teacher, other, out, options=short)
 
 
 def test_a_mistake_in_the_options_is_refused_before_any_work(tmp_path):

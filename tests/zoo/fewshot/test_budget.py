@@ -10,12 +10,12 @@ import torch
 
 import zoo
 from registry.errors import ConfigError
+from registry.training import networks
 from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import annotated, prepare_walk
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
-from zoo.distillation import students
 from zoo.fewshot.evaluation.advice import limiting_factor, share_with_twice_the_labels
 from zoo.fewshot.evaluation.model_selection import select
 from zoo.fewshot.planning import sizes
@@ -227,7 +227,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
     assert result.crops_per_second.keys() == {"heatmaps", "small"}
     assert not list((whole / "trials").glob("*without*"))
 
-    train = students.train
+    train = networks.train
     for name, has_backbone in (("head", False), ("all", True), ("stage_3_all", True)):
 
         def stop(cfg, work_dir, name=name, **options):
@@ -236,8 +236,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
             return train(cfg, work_dir, **options)
 
         with monkeypatch.context() as patch:
-            patch.setattr(students, "train", stop)
-            patch.setattr("zoo.training.part_training.train", stop)
+            patch.setattr(networks, "train", stop)
             with pytest.raises(KeyboardInterrupt):
                 zoo.fit(data, stopped, options=TINY, plan=whole / "plan.json")
         assert (zoo.load(stopped).feature_encoder is not None) == has_backbone

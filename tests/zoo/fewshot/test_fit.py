@@ -23,6 +23,7 @@ from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
+from registry.training import networks
 from registry.training.work_dir import lock_work_dir
 from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
@@ -30,13 +31,12 @@ from tests.support.tiny.recordings import floor
 from tests.support.tiny.walking_animal import NAMES, annotated, page_points, truth
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
-from zoo.distillation import students
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.fewshot.evaluation.cross_validation import mask_unlearnable, mean_baseline_errors
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.labels.label_table import from_normalized, normalize, open_labelled
-from zoo.fewshot.planning.config_options import default_options, rotation_spread
+from zoo.fewshot.planning.config_options import label_options, rotation_spread
 from zoo.fewshot.training.pseudo_labels import track_labels
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -188,7 +188,7 @@ def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
     for t in range(0, 60, 10):
         session.set_instances(0, t, [page_points(session, 0, t)])
     cfg = load_config(
-        "named_frames", default_options(data, session.file, ["width=4", "image_size=32"])
+        "named_frames", label_options(data, session.file, {"width": 4, "image_size": 32})
     )
     cfg["data"]["test"] = None
     [jitter] = [
@@ -335,7 +335,7 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
 def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
     old, new = tmp_path / "old", tmp_path / "new"
     shutil.copytree(fitted.folder.with_name("set"), old / "set")
-    train = students.train
+    train = networks.train
 
     def stop_before_the_last_stage(cfg, work_dir, **options):
         if work_dir.name == "all":
@@ -343,7 +343,7 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
         return train(cfg, work_dir, **options)
 
     with monkeypatch.context() as patch:
-        patch.setattr(students, "train", stop_before_the_last_stage)
+        patch.setattr(networks, "train", stop_before_the_last_stage)
         with pytest.raises(KeyboardInterrupt):
             zoo.fit(old / "set", old / "named", options=TINY)
     (old / "named/trials/first_all/learned.csv").unlink()  # as if the first stage had been stopped

@@ -7,7 +7,7 @@ import pytest
 from zoo.cli import main
 from zoo.fewshot.evaluation.cross_validation import choose_split
 from zoo.fewshot.labels.label_table import open_labelled
-from zoo.fewshot.planning.config_options import default_options
+from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import make_plan
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import load_recipe
@@ -27,7 +27,7 @@ def test_held_out_frames_are_limited_and_never_learned(tmp_path):
     arguments = [str(tmp_path / "clip"), "--out", str(data), "--size", "16", "--workers", "0"]
     assert main(["prepare", "video", *arguments, "--set", *settings]) == 0
     labels, store = open_labelled(data, None)
-    recipe = load_recipe(None, default_options(data, labels))
+    recipe = load_recipe(None, label_options(data, labels, {}))
     plan = make_plan(store, recipe, Schedule([]), tmp_path, False)
     assert len(plan.final.labels) == 180
     assert [(len(run.labels), len(run.held_out)) for run in plan.tested_runs] == [(120, 50)] * 3

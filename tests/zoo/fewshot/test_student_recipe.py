@@ -28,7 +28,7 @@ from zoo.cli import main
 from zoo.fewshot.evaluation import conclusion
 from zoo.fewshot.labels.next_frame import least_confident
 from zoo.fewshot.labels.propagation import _has_turned
-from zoo.fewshot.planning.recipe_choice import choose_recipe
+from zoo.fewshot.planning.recipe_choice import choose_recipe, load_chosen_recipe
 from zoo.fewshot.planning.schedule import Schedule, Stage
 from zoo.fewshot.recipe import load_recipe
 
@@ -68,18 +68,30 @@ def data(tmp_path_factory):
 @pytest.fixture
 def choose(data, tmp_path, monkeypatch):
 
-    def run(options=(), initial=None, plan=None, root=data, offset=EYE):
+    def run(initial=None, plan=None, root=data, offset=EYE):
         labels = write_labels(tmp_path / "labels.csv", [3], offset)
         store = FrameStore(root, annotations=str(labels))
-        return choose_recipe(store, tmp_path / "out", dict(options), initial, plan)
+        return choose_recipe(store, tmp_path / "out", initial, plan)
 
     return run
 
 
-def test_the_student_is_chosen_for_a_masked_subject_unless_an_option_is_the_ensembles(choose):
-    assert choose() == choose({"rotation": 15, "train.iterations": 9}) == STUDENT
-    assert choose({"model.prior": None}) == choose({"train.lr": 0.1}) == ENSEMBLE
-    assert choose({"flip_pairs": None}) == ENSEMBLE
+def test_the_student_is_chosen_for_a_masked_subject(choose):
+    assert choose() == STUDENT
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"model.prior": None}, {"model.feature_encoder": None}, {"levels": 3}],
+    ids=str,
+)
+def test_an_option_of_the_ensemble_is_refused_with_the_way_to_choose_that(options):
+    with pytest.raises(ConfigError, match=f"--config {ENSEMBLE}"):
+        load_chosen_recipe(STUDENT, options)
+
+
+def test_an_option_of_both_recipes_reaches_the_student():
+    assert load_chosen_recipe(STUDENT, {"width": 32}).model["feature_channels"] == 32
 
 
 def test_whole_frames_and_points_beyond_the_crops_get_the_ensemble(choose, data, tmp_path):
@@ -90,7 +102,7 @@ def test_whole_frames_and_points_beyond_the_crops_get_the_ensemble(choose, data,
 
 
 def test_a_folder_a_plan_and_an_initial_model_keep_their_kind(choose, tmp_path):
-    assert choose({"train.lr": 0.1}, initial=make_colour_student()) == STUDENT
+    assert choose(initial=make_colour_student()) == STUDENT
     Schedule([Stage(1, 1, 1)]).save(tmp_path)
     assert choose(plan=tmp_path / "plan.json") == ENSEMBLE
     (tmp_path / "out/trials/first_all").mkdir(parents=True)

@@ -15,6 +15,7 @@ from torch import nn
 from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError, format_error
 from registry.io import checkpoint
@@ -22,6 +23,7 @@ from registry.protocols import InstanceDetector
 from registry.runtime import shell
 from registry.runtime.progress import log_to, write_line
 from registry.thresholds import THRESHOLDS_KEY
+from registry.training.networks import Weights, discard_checkpoint
 from registry.type_aliases import Array
 from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, fit_detector
@@ -39,14 +41,9 @@ from zoo.fewshot.detection.frames import (
 from zoo.fewshot.detection.held_out import held_out_boxes
 from zoo.fewshot.detection.trial import crops_are_better
 from zoo.fewshot.labels.label_table import LABELS_FILE
-from zoo.fewshot.planning.config_options import (
-    MIN_FRAMES_FOR_UPRIGHT,
-    UPRIGHT_ROTATION_DEG,
-    is_upright,
-)
+from zoo.fewshot.planning.config_options import MIN_FRAMES_FOR_UPRIGHT, is_upright
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
-from zoo.training.part_training import Weights, discard_checkpoint
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials

@@ -16,11 +16,11 @@ from registry.build import build
 from registry.config.loader import load_config
 from registry.runtime.device import select_device
 from registry.runtime.progress import track_progress
+from registry.training.networks import Weights, length_options
 from registry.type_aliases import Array
-from zoo.distillation.detectors import OVERSAMPLING, DetectorFrame, train_detector, write_frames
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
 from zoo.fewshot.recipe import DETECTOR, Recipe, is_trainable
-from zoo.training.part_training import Weights, length_options
+from zoo.training.labelled_images import OVERSAMPLING, DetectorFrame, train_detector, write_frames
 
 RUN_DIR, FRAMES_DIR = "detector", "whole_frames"  # in the folder of the trials
 MAX_FRAMES = 400  # the dataset keeps them in memory

@@ -16,13 +16,13 @@ from registry.config.loader import load_config
 from registry.contract import need
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import log_to, write_line
-from registry.training.runner import train
+from registry.training.networks import length_options, train_network
 from registry.type_aliases import Array
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
 from zoo.fewshot.detection.held_out import Boxes, cut, halves, to_window
 from zoo.fewshot.evaluation.batch_predict import to_batch
 from zoo.fewshot.recipe import PIXELS, Recipe
-from zoo.training.part_training import length_options, write_image_dataset
+from zoo.training.labelled_images import write_image_dataset
 
 RUN_DIR = "crop_trial"  # in the folder of the trials
 MAX_FRAMES = 60
@@ -105,8 +105,8 @@ def _train(
         cfg["data"]["train"], root, root.with_name("points.csv"), store.keypoint_names, names, xy
     )
     options: dict[str, Any] = {"data.train": dataset, "data.fit": None, "data.test": None}
-    options |= {"train.measure_images": False, **length_options(cfg, iterations)}
-    model = train(load_config(cfg, options), folder / "run").evaluated()
+    cfg = load_config(cfg, options | length_options(cfg, iterations))
+    model = train_network(cfg, folder / "run", is_temporary=True).evaluated()
     shutil.rmtree(folder)
     return model
 

@@ -20,7 +20,6 @@ from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions
 from zoo.fewshot.labels.label_table import is_filmed, normalize
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.recipe import FEATURES
-from zoo.fewshot.settings import compares_bottlenecks
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig, iter_batches, to_points
 from zoo.fewshot.training.head_training import feature_cache
 
@@ -86,7 +85,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     chain.
     """
     plan = assembler.plan
-    choices = list_choices(plan, compares_bottlenecks(assembler.out))
+    choices = list_choices(plan)
     found = [_decode_all(assembler, run, stage, choices, detected) for run in plan.tested_runs]
     candidates = [
         _candidate(plan, choice, np.concatenate(rows), detected)
@@ -122,7 +121,7 @@ def _decode_all(
     ]
 
 
-def list_choices(plan: Runs, with_bottlenecks: bool) -> list[EnsembleConfig]:
+def list_choices(plan: Runs) -> list[EnsembleConfig]:
     """Return the ways of combining the networks that the recipe leaves open."""
     recipe = plan.recipe
     given = recipe.model.get("feature_weight")
@@ -131,8 +130,7 @@ def list_choices(plan: Runs, with_bottlenecks: bool) -> list[EnsembleConfig]:
     has_prior = bool(recipe.model.get("prior"))
     priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
     choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
-    is_fixed = "bottleneck" in recipe.chosen or "model.bottleneck" in recipe.derived
-    if is_fixed or not with_bottlenecks:
+    if "bottleneck" in recipe.chosen or "model.bottleneck" in recipe.derived:
         return choices
     mixes = [each for each in choices if each.feature_weight]
     return choices + [replace(each, pixel_bottleneck=True) for each in mixes]

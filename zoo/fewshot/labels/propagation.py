@@ -33,6 +33,7 @@ from components.data.motion.point_tracker import (
 )
 from components.data.store.reader import FrameStore
 from components.data.store.training_masks import has_training_masks
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from components.ops.stats.calibration import TOLERANCE
 from components.ops.stats.patch_readout import apply_readout, fit_readout
 from registry.contract import as_encoding, need
@@ -52,7 +53,7 @@ from zoo.fewshot.labels.label_table import (
     single_poses,
     write_labels,
 )
-from zoo.fewshot.planning.config_options import UPRIGHT_ROTATION_DEG, find_mirrored, rotation_spread
+from zoo.fewshot.planning.config_options import find_mirrored, rotation_spread
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, Recipe
 from zoo.fewshot.settings import build_pretrained

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from components.data.store.reader import FrameStore
+from components.data.store.view_direction import ANY_ROTATION_DEG, is_seen_from_above
 from registry.errors import ConfigError
 from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.device import select_device
@@ -267,7 +268,9 @@ def _new_schedule(
         usual = timing.detector_seconds(maker.detector_iterations(1))
         detector_scale = min(max(0.3 * 60 * minutes / max(usual, 1e-9), MIN_SCALE), 1)
     sizes = choose_sizes(maker, store, scale) if initial is None else initial
-    if maker.is_propagated and "rotation" not in {*sizes, *recipe.options}:
+    if is_seen_from_above(store):  # which a few labels need not show
+        sizes = {"rotation": ANY_ROTATION_DEG, **sizes}
+    elif maker.is_propagated and "rotation" not in {*sizes, *recipe.options}:
         sizes = {"rotation": choose_rotation(store), **sizes}
     elif is_mostly_upright(store):
         sizes = {"rotation": MOSTLY_UPRIGHT_ROTATION_DEG, **sizes}

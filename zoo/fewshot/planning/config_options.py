@@ -10,24 +10,23 @@ import numpy as np
 
 from components.data.formats.mirror_symmetry import infer_flip_pairs, infer_mirroring
 from components.data.store.reader import FrameStore
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
-from registry.config.options import parse_options
 from registry.runtime.progress import write_line
+from registry.training.networks import SPLITS
 from registry.type_aliases import Array
 from zoo.fewshot.labels.label_table import is_filmed, labelled_instances, normalize, single_poses
-from zoo.moved_projects import SPLITS
 
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright
 MIN_FRAMES_FOR_UPRIGHT = 8  # fewer labelled frames may agree in direction by chance
-UPRIGHT_ROTATION_DEG = 15  # rotation augmentation for upright poses
 # Of many photographs of people, a few always show someone who lies, dives or tumbles.
 MIN_UPRIGHT_SHARE, MIN_FRAMES_FOR_MOSTLY_UPRIGHT, MOSTLY_UPRIGHT_ROTATION_DEG = 0.75, 20, 30
 
 
-def default_options(
-    data: str | Path, labels: str | Path | None, options: Sequence[str] | Mapping[str, Any] = ()
+def label_options(
+    data: str | Path, labels: str | Path | None, options: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return the options of ``named_frames`` that suit the labels; arguments as in ``zoo.fit``."""
+    """Return ``options`` with those that suit the labels; the arguments are as in ``zoo.fit``."""
     # absolute, so that the run can be resumed and reported on from any working directory
     root = str(Path(data).absolute())
     annotations = str(Path(labels).absolute()) if labels else None
@@ -39,31 +38,30 @@ def default_options(
         "flip_pairs": infer_flip_pairs(store.flip_pairs, poses),
         **{f"data.{split}.root": root for split in SPLITS},
         **{f"data.{split}.annotations": annotations for split in SPLITS},
-        **(options if isinstance(options, Mapping) else parse_options(options)),
+        **options,
     }
-    if "rotation" in resolved or not is_upright(poses):
-        return resolved
-    if len(poses) < MIN_FRAMES_FOR_UPRIGHT:
+    if "rotation" not in resolved and is_upright(poses):
+        resolved |= _upright_options(len(poses))
+    is_decided = any("flip_pairs" in key or key == "data.transforms" for key in options)
+    if not (is_decided or resolved["flip_pairs"]):  # no name has a side, but the poses may allow it
+        upright = resolved.get("rotation", 180) < 180
+        if (pairs := infer_mirroring(store.keypoint_names, poses, upright=upright)) is not None:
+            # to the transform, no pairs mean no mirroring, and None that all keep their names
+            resolved["flip_pairs"] = pairs or None
+    return resolved
+
+
+def _upright_options(num_poses: int) -> dict[str, Any]:
+    if num_poses < MIN_FRAMES_FOR_UPRIGHT:
         write_line(
             f"if the subject is always upright, add --cfg-options rotation={UPRIGHT_ROTATION_DEG}"
         )
-        return resolved
+        return {}
     write_line(
         f"the labelled poses are upright, so images are rotated by at most {UPRIGHT_ROTATION_DEG} "
         "degrees; if the animal may face any direction, add --cfg-options rotation=180"
     )
-    return {**resolved, "rotation": UPRIGHT_ROTATION_DEG}
-
-
-def label_options(
-    data: str | Path, labels: str | Path | None, options: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Return :func:`default_options`, and the mirroring unless ``options`` decide that."""
-    derived = default_options(data, labels, options)
-    if not any("flip_pairs" in key or key == "data.transforms" for key in options):
-        store = FrameStore(data, annotations=derived["data.train.annotations"])
-        derived |= mirroring_options(derived, normalize(store, single_poses(store)))
-    return derived
+    return {"rotation": UPRIGHT_ROTATION_DEG}
 
 
 def is_upright(poses: Array) -> bool:
@@ -82,23 +80,6 @@ def is_mostly_upright(store: FrameStore) -> bool:
     poses = _face_one_way(np.stack(instances))
     most, everyone = (rotation_spread(poses, share) for share in (MIN_UPRIGHT_SHARE, 1))
     return most < MAX_UPRIGHT_SPREAD_DEG <= everyone
-
-
-def mirroring_options(options: Mapping[str, Any], poses: Array) -> dict[str, Any]:
-    """Return the options that mirror training images if no name has a side, but the poses allow it.
-
-    Args:
-        options: from :func:`default_options`.
-        poses: (F, J, 2), NaN for missing keypoints.
-    """
-    if options["flip_pairs"]:
-        return {}
-    upright = options.get("rotation", 180) < 180
-    pairs = infer_mirroring(options["keypoint_names"], poses, upright=upright)
-    if pairs is None:
-        return {}
-    # to the transform, no pairs mean no mirroring, and None that all keypoints keep their names
-    return {"flip_pairs": pairs or None}
 
 
 def mirrored_pairs(transforms: Sequence[Mapping[str, Any]] | None) -> list[list[int]] | None:

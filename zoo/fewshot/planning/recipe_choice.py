@@ -11,17 +11,16 @@ import numpy as np
 from components.data.store.reader import FrameStore
 from components.data.store.training_masks import has_training_masks
 from components.data.students.stored_examples import select_sure
+from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo.fewshot import settings
 from zoo.fewshot.labels.empty_frames import read_empty
 from zoo.fewshot.labels.label_table import frame_name, is_in_sequence, labelled_instances
 from zoo.fewshot.planning.schedule import Schedule
-from zoo.fewshot.recipe import DEFAULT_RECIPE, STUDENT_RECIPE
+from zoo.fewshot.recipe import DEFAULT_RECIPE, STUDENT_RECIPE, Recipe, load_recipe
 from zoo.inference.student import is_student
 from zoo.models.model import Model
 
-# Any other option was written for the ensemble, and keeps its meaning.
-STUDENT_OPTIONS = {"rotation", "flip_pairs", "train.iterations", "train.seed"}
 MAX_OUTSIDE_SHARE = 0.5  # of a keypoint's labels
 NO_MASKS = "the labels are not of a video with masks"
 
@@ -29,7 +28,6 @@ NO_MASKS = "the labels are not of a video with masks"
 def choose_recipe(
     store: FrameStore,
     out: Path,
-    options: Mapping[str, Any],
     initial: Model | None,
     plan: str | Path | None,
 ) -> str:
@@ -44,12 +42,30 @@ def choose_recipe(
     elif plan is not None:
         is_chosen = Schedule.load(Path(plan)).is_student
     else:
-        is_chosen = options.keys() <= STUDENT_OPTIONS and options.get("flip_pairs", ()) is not None
-        if is_chosen and (obstacle := find_obstacle(store)):
-            is_chosen = False
-            if obstacle != NO_MASKS:
-                write_line(f"{DEFAULT_RECIPE} is trained in place of a student: {obstacle}")
+        is_chosen = (obstacle := find_obstacle(store)) is None
+        if obstacle not in (None, NO_MASKS):
+            write_line(f"{DEFAULT_RECIPE} is trained in place of a student: {obstacle}")
     return STUDENT_RECIPE if is_chosen else DEFAULT_RECIPE
+
+
+def load_chosen_recipe(name: str, options: Mapping[str, Any]) -> Recipe:
+    """Return a checked recipe that `choose_recipe` has named.
+
+    Raises:
+        ConfigError: an option is wrong. For one of the ensemble, it says how to choose that.
+    """
+    try:
+        (recipe := load_recipe(name, options)).check()
+    except ConfigError as error:
+        try:
+            load_recipe(DEFAULT_RECIPE, options).check()
+        except ConfigError:
+            raise error from None
+        raise ConfigError(
+            f"{error}\nfit trains the recipe {name} here. These options are those of the ensemble, "
+            f"which --config {DEFAULT_RECIPE} chooses."
+        ) from error
+    return recipe
 
 
 def find_obstacle(store: FrameStore) -> str | None:

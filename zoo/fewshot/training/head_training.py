@@ -19,15 +19,16 @@ from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
 from registry.runtime.device import select_device
 from registry.runtime.precision import select_precision
+from registry.training.networks import (
+    discard_checkpoint,
+    length_options,
+    train_network,
+    trained_weights,
+)
 from zoo.fewshot.labels.label_table import FrameId, normalize
 from zoo.fewshot.planning.plan import INIT_DIR, Run, Runs
 from zoo.fewshot.recipe import Recipe
-from zoo.training.part_training import (
-    discard_checkpoint,
-    length_options,
-    train_part,
-    write_image_dataset,
-)
+from zoo.training.labelled_images import write_image_dataset
 
 HEAD_FILE, HEAD_DIR = "head.pth", "head"  # in the folder of a stage: the weights, and their run
 IMAGES_DIR = "images"  # beside the stages
@@ -133,13 +134,17 @@ def _train(
     cfg: dict[str, Any], folder: Path, initial: Mapping[str, Any], finetune: bool, trial_step: bool
 ) -> dict[str, Any]:
     """Return the content of `HEAD_FILE`: the head as ``model``, and any ``backbone`` of its own."""
+
+    def train(module: str, weights: Any) -> Any:
+        start = weights and {module: weights}
+        job = train_network(cfg, folder, initial=start, is_temporary=True, trial_step=trial_step)
+        return trained_weights(job, module)
+
     if not (finetune or "backbone" in initial):
-        return {
-            "model": train_part(cfg, folder, "encoder.heads.0", initial.get("model"), trial_step)
-        }
+        return {"model": train("encoder.heads.0", initial.get("model"))}
     encoder = build_feature_encoder(cfg)
     load_head(encoder, 0, initial)
-    encoder.load_state_dict(train_part(cfg, folder, "encoder", encoder.state_dict()))
+    encoder.load_state_dict(train("encoder", encoder.state_dict()))
     return {"model": encoder.heads[0].state_dict(), "backbone": encoder.backbone.state_dict()}
 
 

@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.formats.labels import Labels
 from components.data.motion.point_tracking import track_forward_backward
+from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore
 from components.ops.flips import flip_order
 from registry.config.loader import load_config
@@ -93,13 +94,12 @@ def _pseudo_labels(assembler: Assembler, run: Run, stage: int, teacher: Ensemble
     points = dict(zip(tracked.row_places, normalize(store, tracked)))
     if frames := plan.unlabelled(run, plan.schedule.stages[stage + 1].num_unlabelled):
         found = assembler.predict(run, teacher, stage, plan.images(frames))
-        xy, mass = np.split(found, [2], axis=-1)
         hidden = _hidden_share(run)
         shares = hidden + DROPPED_SHARE * (1 - hidden)
-        thresholds = np.array([np.quantile(mass[:, k], share) for k, share in enumerate(shares)])
-        confident = mass >= thresholds.clip(MIN_MASS, CONFIDENT_MASS)[:, None]
-        for frame, predicted, keep in zip(frames, xy, confident):
-            points[frame] = np.where(keep, predicted, points.get(frame, np.nan))
+        least = np.array([np.quantile(found[:, k, 2], share) for k, share in enumerate(shares)])
+        selected = select_labels(found[None], min_score=least.clip(MIN_MASS, CONFIDENT_MASS))
+        for frame, xy in zip(frames, selected):
+            points[frame] = np.where(np.isnan(xy), points.get(frame, np.nan), xy)
     labelled = set(plan.labels.row_places)  # the held-out ones must get no label at all
     poses = {f: xy for f, xy in points.items() if f not in labelled and np.isfinite(xy).any()}
     return add_poses(store, run.labels, poses)

@@ -15,7 +15,7 @@ from registry import plugins
 from registry.config.loader import load_config
 from registry.findings import Finding, warn
 from registry.runtime.progress import log_to, write_line
-from zoo.distillation.students import train_student
+from registry.training.networks import length_options, train_network
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation.model_selection import (
     Validation,
@@ -41,7 +41,6 @@ from zoo.fewshot.training.pseudo_labels import (
     write_pseudo_labels,
 )
 from zoo.moved_projects import frames_key
-from zoo.training.part_training import length_options
 from zoo.training.process_pool import run_in_processes
 
 # A later stage is taken unless its error is this much larger: few frames make a noisy estimate.
@@ -225,4 +224,4 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
         if run.cfg["losses"].get("annotated"):
             options["losses.annotated.deviation"] = plan.recipe.cfg["self_training_deviation"]
     cfg = plan.refine(load_config(run.cfg, options), stage)
-    train_student(cfg, run.folder(stage), trial_step=run.fold is None)
+    train_network(cfg, run.folder(stage), trial_step=run.fold is None)

@@ -18,6 +18,7 @@ from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime.progress import write_line
+from registry.training.networks import save_weights
 from zoo.fewshot.labels.label_table import LABELS_FILE
 from zoo.fewshot.planning.plan import FINAL_RUN, INIT_DIR, Run, Runs
 from zoo.fewshot.planning.schedule import ENCODER_KEY
@@ -84,10 +85,10 @@ def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:
         encoder = build(plan.final.cfg["model"]["encoder"], "model.encoder", "encoders")
         output_layer = next(reversed(encoder.state_dict())).rpartition(".")[0]
         _copy_weights(model.encoder, encoder, (output_layer,), rows)
-        weights = {f"pipeline.encoder.{key}": value for key, value in encoder.state_dict().items()}
+        weights = encoder.state_dict(prefix="encoder.")
         for part in plan.recipe.pixel_parts[1:]:
-            weights |= model.get_submodule(part).state_dict(prefix=f"pipeline.{part}.")
-        checkpoint.save({"iteration": 0, "model": weights}, folder / "last.pth")
+            weights |= model.get_submodule(part).state_dict(prefix=f"{part}.")
+        save_weights(folder, weights)
 
     def warm(run: Run) -> Run:
         init = dict.fromkeys(plan.recipe.pixel_parts, INIT_DIR)

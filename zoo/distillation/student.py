@@ -1,19 +1,22 @@
-"""``distill --standalone``: make a student, which finds its subject by itself, from any model."""
+"""Make a student, which finds its subject by itself, from any model."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from components.data.media.files import is_video
+from components.data.media.images import read_frame
 from components.data.store.reader import FrameStore, is_prepared
+from components.data.store.view_direction import ANY_ROTATION_DEG
 from components.data.students.rounds import TRAINED_PARTS
 from components.data.subjects.find import STUDENT_FINDER, TRACKED_FINDER
 from components.data.subjects.selection import add_learned
 from registry.config.loader import load_config
-from registry.errors import ConfigError
 from registry.runtime.modules import eval_mode
 from zoo.distillation.teacher_points import write_teacher_points
+from zoo.fewshot.labels.label_table import are_consecutive, is_in_sequence
 from zoo.inference.people import PERSON, noun_of
 from zoo.inference.student import is_student, make_observer
 from zoo.models.model import Model
@@ -27,7 +30,19 @@ POINTS_FILE = "teacher.csv"  # in the same
 NUM_SOUGHT_FRAMES = 8  # in which a student looks for its subject in a further recording
 
 
-def build_standalone_config(
+def has_masked_video(store: FrameStore) -> bool:
+    """Return whether a set has crops and masks of a subject in consecutive frames."""
+    clip = int(store.lengths.argmax())
+    has_masks = any(store.subject_png(clip, t) for t in range(store.lengths[clip]))
+    return bool(store.crop_scale) and has_masks and is_in_sequence(store, (clip, 0))
+
+
+def is_filmed(files: Sequence[Path]) -> bool:
+    """Return whether the files of a clip are a video or consecutive frames, and no photographs."""
+    return is_video(files[0]) or are_consecutive(lambda t: read_frame(files[t]), len(files), 0)
+
+
+def build_student_config(
     model: Model,
     ref: str | Path,
     data: Path,
@@ -44,7 +59,7 @@ def build_standalone_config(
     node, outer = describe_as_part(ref, model.package, "teacher")
     defaults: dict[str, Any] = {
         "num_landmarks": keypoints["count"],
-        "rotation": 180 if model.tta_rotations > 1 else 15,
+        "rotation": ANY_ROTATION_DEG if model.tta_rotations > 1 else None,
         "data.train.edges": keypoints["edges"],
         "data.train.frame_dataset.root": str(root),
         "data.train.frame_dataset.annotations": str(out.absolute() / POINTS_FILE),
@@ -75,13 +90,7 @@ def prepare_data(model: Model, data: Path, out: Path, subject: str | None) -> No
         data = prepare(
             data, out / CROPS_DIR, subject=subject, finder=None if is_default else finder
         ).folder
-    store = FrameStore(data)
-    if store.crop_scale is None:
-        raise ConfigError(
-            f"'{data}' holds no crops around a subject. Give the recording itself, or a set from "
-            "`keypoint-zoo prepare video`."
-        )
-    write_teacher_points(model, store, out / POINTS_FILE)
+    write_teacher_points(model, FrameStore(data), out / POINTS_FILE)
 
 
 def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None:

@@ -1,4 +1,4 @@
-"""Train a detector on whole frames, whether a person or a model has labelled them."""
+"""Write the crops and whole frames that a network learns, whoever has labelled them."""
 
 from __future__ import annotations
 
@@ -11,12 +11,13 @@ import numpy as np
 from torch import nn
 
 from components.data.formats.coco import write_coco
+from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
 from components.data.media.resize import resize_by_halving
 from components.visualization.images import write_png
 from registry.config.loader import load_config
+from registry.training.networks import Weights, train_network, trained_weights
 from registry.type_aliases import Array
-from zoo.training.part_training import Weights, train_part
 
 OVERSAMPLING = 1.4  # frames are written this much larger than the detector sees them
 EMPTY_PREFIX = "empty_"  # of the files that show no animal
@@ -64,4 +65,26 @@ def train_detector(
 ) -> Weights:
     """Return the weights of the module ``part`` of a config that has learned `write_frames`."""
     cfg = load_config(cfg, {"data.train.annotations": str(file.absolute())})
-    return train_part(cfg, folder, part, None if initial is None else initial.state_dict())
+    weights = None if initial is None else {part: initial.state_dict()}
+    return trained_weights(train_network(cfg, folder, initial=weights, is_temporary=True), part)
+
+
+def write_image_dataset(
+    dataset: Mapping[str, Any],
+    root: Path,
+    file: Path,
+    names: Sequence[str],
+    images: Iterable[str],
+    xy: Array,
+) -> dict[str, Any]:
+    """Write the keypoints of image files as a table; return the dataset that reads both.
+
+    Args:
+        dataset: the config of a ``datasets/frames``, whose ``image_size`` the images have.
+        root, file: the folder of the images, and the table.
+        names: of the J keypoints.
+        images, xy: N file names, and their keypoints (N, J, 2) in [-1, 1]; NaN if missing.
+    """
+    pixels = (xy + 1) * dataset["image_size"] / 2 - 0.5
+    write_csv(file, make_labels(names, images, pixels))
+    return {**dataset, "root": str(root), "annotations": str(file)}

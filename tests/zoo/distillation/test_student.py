@@ -33,7 +33,8 @@ from tests.support.tiny.students import (
 )
 from zoo.cli import main
 from zoo.distillation import distill as distill_module
-from zoo.distillation import standalone, teacher_points
+from zoo.distillation import student as student_module
+from zoo.distillation import teacher_points
 from zoo.distillation.teacher_points import write_teacher_points
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
@@ -114,9 +115,9 @@ def student(recording, tmp_path_factory):
     out = tmp_path_factory.mktemp("student") / "run"
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(distill_module, "load", lambda _: make_teacher(1.25))
-        patch.setattr(standalone, "describe_as_part", lambda *_: ({}, {}))
+        patch.setattr(student_module, "describe_as_part", lambda *_: ({}, {}))
         options = small_student(1, 250)
-        zoo.distill("teacher", recording[1], out, standalone=True, options=options)
+        zoo.distill("teacher", recording[1], out, options=options)
     return out
 
 
@@ -152,26 +153,24 @@ def test_the_student_does_not_take_the_other_animal(student):
 
 def test_a_student_is_adapted_from_its_own_weights(student, recording, tmp_path):
     options = {"train.iterations": 2, "train.lr": 1e-5}
-    zoo.distill(student, recording[1], tmp_path, standalone=True, options=options)
+    zoo.distill(student, recording[1], tmp_path, options=options)
     assert_follows(tmp_path, recording[0])
-    with pytest.raises(ConfigError, match="was begun with standalone=True"):
-        zoo.distill(student, recording[1], tmp_path)
 
 
 def test_other_data_are_refused_before_they_change_a_run(student, recording, tmp_path, monkeypatch):
-    def interrupt(*_):
+    def interrupt(*_, **__):
         raise KeyboardInterrupt
 
     _, other = prepare(tmp_path, draw(walk, 12))
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
-        patch.setattr(distill_module, "_train", interrupt)
-        zoo.distill(student, recording[1], tmp_path / "run", standalone=True)
+        patch.setattr(distill_module, "train_network", interrupt)
+        zoo.distill(student, recording[1], tmp_path / "run")
     for data in (other, tmp_path / "clip.mp4"):
         with pytest.raises(ConfigError, match="the data has changed"):
-            zoo.distill(student, data, tmp_path / "run", standalone=True)
+            zoo.distill(student, data, tmp_path / "run")
     assert not (tmp_path / "run/crops").exists()
     options = {"train.iterations": 1}
-    zoo.distill(student, recording[1], tmp_path / "run", standalone=True, options=options)
+    zoo.distill(student, recording[1], tmp_path / "run", options=options)
 
 
 def test_a_student_says_that_it_cannot_teach_another_animal(tmp_path):
@@ -199,14 +198,15 @@ def test_a_student_is_judged_by_the_masks_of_its_set(student):
 
 
 def test_a_student_points_the_finder_at_its_subject(recording):
-    box, _, frame = standalone._choose_subject(make_colour_student(), recording[0], None).partition(
-        "@"
-    )
+    box, _, frame = student_module._choose_subject(
+        make_colour_student(), recording[0], None
+    ).partition("@")
     left, top, width, height = map(int, box.split(","))
     np.testing.assert_allclose((left + width / 2, top + height / 2), walk(int(frame)), atol=1.5)
 
 
-def test_without_the_option_a_recording_is_cropped_for_its_teacher(student, recording, tmp_path):
+def test_photographs_are_cropped_for_their_teacher(student, recording, tmp_path, monkeypatch):
+    monkeypatch.setattr(distill_module, "is_filmed", lambda _: False)
     teacher = zoo.load(student)
     object.__setattr__(teacher.preprocess, "finder", {"type": "detectors/motion"})
     zoo.save(teacher, tmp_path / "teacher", name="eye", license="mit")
@@ -215,6 +215,17 @@ def test_without_the_option_a_recording_is_cropped_for_its_teacher(student, reco
     job = zoo.distill(tmp_path / "teacher", clip, tmp_path / "run", options=options)
     store = FrameStore(job.cfg["data"]["train"]["root"])
     np.testing.assert_allclose(store.windows(0)[:, 2], 1.25 * 37, rtol=0.15)
+
+
+def test_frames_in_a_folder_count_as_a_video_and_photographs_do_not(tmp_path):
+    frames = [tmp_path / f"{t}.png" for t in range(12)]
+    for file, frame in zip(frames, draw(walk, 12)):
+        cv2.imwrite(str(file), frame)
+    assert student_module.is_filmed(frames)
+    for seed, file in enumerate(frames):
+        colours = np.random.default_rng(seed).integers(256, size=(3, 4, 3), dtype=np.uint8)
+        cv2.imwrite(str(file), cv2.resize(colours, (60 + seed, 50)))
+    assert not student_module.is_filmed(frames)
 
 
 def test_discovery_teaches_a_student_also_without_the_recording(tmp_path):
