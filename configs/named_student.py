@@ -2,7 +2,7 @@
 
 No paper. It is the network of discovery_student.py, which also finds and masks its subject, and
 named_student_frames.py trains it. named_ensemble_v2.py explains the variables.
-Ten labels take about four minutes on one core.
+Ten labels take about two minutes on one core.
 """
 
 # keypoint-zoo fit derives these from the labels, unless you change them.
@@ -13,7 +13,7 @@ flip_pairs = ()
 
 image_size = 128
 width = 24
-fold_ratio = 0.65
+fold_ratio = 0.3
 min_labels_for_split = 100
 num_unlabelled = 200
 self_training_ratio = 0.4

@@ -62,6 +62,8 @@ class SubjectViews(MapStyleDataset):
         mask_frames: so many frames from all over the set are added, which teach only the mask.
         points_ratio: the items with points are repeated until they are so many times those.
         edges: limbs between the keypoints; if empty, those of ``frame_dataset``.
+        always_present: leave out the views in which the subject is absent. The points are then
+            learned in fewer steps, but the student cannot search.
 
     Attributes:
         pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
@@ -86,6 +88,7 @@ class SubjectViews(MapStyleDataset):
         mask_frames: int = 120,
         points_ratio: float = 2.0,
         edges: Sequence[Sequence[int]] = (),
+        always_present: bool = False,
     ) -> None:
         from registry.data.loader import evenly_spaced  # lazy: this imports torch
 
@@ -103,7 +106,7 @@ class SubjectViews(MapStyleDataset):
         self.image_size, self.crop_scale = image_size, store.crop_scale
         if rotation is None:
             rotation = ANY_ROTATION_DEG if is_seen_from_above(store) else UPRIGHT_ROTATION_DEG
-        self._store, self._rotation = store, rotation
+        self._store, self._rotation, self._always_present = store, rotation, always_present
         indices = evenly_spaced(len(frame_dataset), max_frames)
         locate = cast(Any, frame_dataset)._locate
         self._items: dict[FrameId, int | None] = {locate(i): i for i in indices}
@@ -160,7 +163,10 @@ class SubjectViews(MapStyleDataset):
     def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a random view for training, as `sample` does; its presence is 1, 0 or unknown."""
         views, position = self._get_views(index)
-        return views.draw(position, rng) | self._describe(index)
+        item = views.draw(position, rng)
+        while self._always_present and item["presence"] != 1:
+            item = views.draw(position, rng)
+        return item | self._describe(index)
 
     def prepare(self, cache: RunCache) -> None:
         """Let ``frame_dataset`` find its points, and read the original frames.

@@ -113,15 +113,11 @@ def distill(
         provenance.check_owner(out, "distill", "--out")
         raise ConfigError(f"'{out}' is the teacher's own folder. Give another --out.")
     clips = [] if is_prepared(data) else find_clips(data, skipped=[], left_out=LeftOut(OSError))
-    files = [
-        f for clip in clips for f in dict.fromkeys(clip.paths) if out.absolute() not in f.parents
-    ]
     is_video = is_filmed(clips[0].paths) if clips else has_masked_video(FrameStore(data))
     # A student suits one person, whereas the detector of animals also keeps several apart.
     wants_student = is_video and (subject is not None or noun_of(model) is PERSON)
-    recordings = (
-        [] if wants_student or not can_be_adapted(model) else open_whole_frames(model, data)
-    )
+    may_adapt = can_be_adapted(model) and not wants_student
+    recordings = open_whole_frames(model, data) if may_adapt else []
 
     @contextmanager
     def begin(derives_data: bool = True) -> Iterator[None]:
@@ -129,7 +125,7 @@ def distill(
         with claim_folder(out, owner="distill", reentrant=True), use_device(device):
             _save_teacher(model, out)
             if derives_data:
-                _keep_to_data(files or [data / STORE_FILE], subject, out)
+                _keep_to_data(data, clips, subject, out)
             model.to(select_device())
             yield
 
@@ -157,8 +153,10 @@ def distill(
         return train_network(cfg, out, command="distill")
 
 
-def _keep_to_data(files: Sequence[Path], subject: str | None, out: Path) -> None:
+def _keep_to_data(data: Path, clips: Sequence[Any], subject: str | None, out: Path) -> None:
     """Raise ConfigError before other data can change the crops or the points that a folder has."""
+    files = [file for clip in clips for file in dict.fromkeys(clip.paths)]
+    files = [file for file in files if out.absolute() not in file.parents] or [data / STORE_FILE]
     inputs = {"the data": provenance.digest_files(files), "--subject": subject}
     if any((out / name).exists() for name in (CROPS_DIR, POINTS_FILE, ADAPTATION_DIR)):
         provenance.check_unchanged(out, inputs, "Give another --out.")

@@ -218,6 +218,8 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
     options |= length_options(run.cfg, iterations, settings.batch_factor, settings.lr_factor)
     if run.fold is not None:  # only the final run becomes a model that describes its images
         options |= {"train.measure_images": False, "train.panels_every": 0}
+        if plan.recipe.is_student:  # it is tested on crops, so it need not learn to find them
+            options |= {"data.train.always_present": True, "data.train.mask_frames": 0}
     if stage:
         options[f"{frames_key(run.cfg)}.exclude_fold"] = None
         options["train.init"] = dict.fromkeys(plan.recipe.pixel_parts, previous.name)
