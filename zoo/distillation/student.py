@@ -8,6 +8,7 @@ from typing import Any
 
 from components.data.media.files import is_video
 from components.data.media.images import read_frame
+from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.store.view_direction import ANY_ROTATION_DEG
 from components.data.students.rounds import TRAINED_PARTS
@@ -16,7 +17,6 @@ from components.data.subjects.selection import add_learned
 from registry.config.loader import load_config
 from registry.runtime.modules import eval_mode
 from zoo.distillation.teacher_points import write_teacher_points
-from zoo.fewshot.labels.label_table import are_consecutive, is_in_sequence
 from zoo.inference.people import PERSON, noun_of
 from zoo.inference.student import is_student, make_observer
 from zoo.models.model import Model
@@ -27,6 +27,7 @@ from zoo.training.prepare import prepare
 CONFIG = "distilled_student"
 CROPS_DIR = "crops"  # in the run's folder; the prepared set of data that are none
 POINTS_FILE = "teacher.csv"  # in the same
+NUM_COMPARED_FRAMES = 5  # which tell the frames of a video from photographs
 NUM_SOUGHT_FRAMES = 8  # in which a student looks for its subject in a further recording
 
 
@@ -34,12 +35,20 @@ def has_masked_video(store: FrameStore) -> bool:
     """Return whether a set has crops and masks of a subject in consecutive frames."""
     clip = int(store.lengths.argmax())
     has_masks = any(store.subject_png(clip, t) for t in range(store.lengths[clip]))
-    return bool(store.crop_scale) and has_masks and is_in_sequence(store, (clip, 0))
+    return bool(store.crop_scale) and has_masks and not store.finding(clip).get("photographs")
 
 
-def is_filmed(files: Sequence[Path]) -> bool:
-    """Return whether the files of a clip are a video or consecutive frames, and no photographs."""
-    return is_video(files[0]) or are_consecutive(lambda t: read_frame(files[t]), len(files), 0)
+def is_filmed(files: Sequence[Path], model: Model) -> bool:
+    """Return whether the files of a clip are a video, or its frames from which a model needs crops.
+
+    For a model of whole images, a folder of frames may hold crops already.
+    """
+    if is_video(files[0]):
+        return True
+    if not model.takes_crops or len(files) < NUM_COMPARED_FRAMES:
+        return False
+    cuts = sample_cuts(lambda t: read_frame(files[t]), range(NUM_COMPARED_FRAMES))
+    return not are_photographs(*cuts)
 
 
 def build_student_config(

@@ -206,7 +206,7 @@ def test_a_student_points_the_finder_at_its_subject(recording):
 
 
 def test_photographs_are_cropped_for_their_teacher(student, recording, tmp_path, monkeypatch):
-    monkeypatch.setattr(distill_module, "is_filmed", lambda _: False)
+    monkeypatch.setattr(distill_module, "is_filmed", lambda *_: False)
     teacher = zoo.load(student)
     object.__setattr__(teacher.preprocess, "finder", {"type": "detectors/motion"})
     zoo.save(teacher, tmp_path / "teacher", name="eye", license="mit")
@@ -221,11 +221,12 @@ def test_frames_in_a_folder_count_as_a_video_and_photographs_do_not(tmp_path):
     frames = [tmp_path / f"{t}.png" for t in range(12)]
     for file, frame in zip(frames, draw(walk, 12)):
         cv2.imwrite(str(file), frame)
-    assert student_module.is_filmed(frames)
+    assert student_module.is_filmed(frames, make_teacher(1.25))
+    assert not student_module.is_filmed(frames, make_teacher(None))
     for seed, file in enumerate(frames):
         colours = np.random.default_rng(seed).integers(256, size=(3, 4, 3), dtype=np.uint8)
         cv2.imwrite(str(file), cv2.resize(colours, (60 + seed, 50)))
-    assert not student_module.is_filmed(frames)
+    assert not student_module.is_filmed(frames, make_teacher(1.25))
 
 
 def test_discovery_teaches_a_student_also_without_the_recording(tmp_path):

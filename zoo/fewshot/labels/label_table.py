@@ -6,7 +6,7 @@ import contextlib
 import hashlib
 import io
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -208,14 +208,9 @@ def is_in_sequence(store: FrameStore, frame: FrameId) -> bool:
         return False
     if store.finding(clip) or is_video(Path(store.file(clip))):
         return True
-    return are_consecutive(partial(store.image, clip), store.lengths[clip], t)
-
-
-def are_consecutive(read: Callable[[int], Array], length: int, t: int) -> bool:
-    """Return whether the images (H, W, 3) of a folder around the t-th one are frames of a video."""
-    start = min(max(t - NUM_NEAR_FRAMES // 2, 0), length - NUM_NEAR_FRAMES)
+    start = min(max(t - NUM_NEAR_FRAMES // 2, 0), store.lengths[clip] - NUM_NEAR_FRAMES)
     near = range(max(start, 0), start + NUM_NEAR_FRAMES)
-    return length > MIN_LABELLED_FRAMES and not are_photographs(*sample_cuts(read, near))
+    return not are_photographs(*sample_cuts(partial(store.image, clip), near))
 
 
 def _check_propagation(data: str | Path, store: FrameStore) -> None:

@@ -34,7 +34,6 @@ from zoo.moved_projects import frames_key
 
 # A keypoint gets no pseudo-label in its least confident frames, unless even there it is confident.
 DROPPED_SHARE, CONFIDENT_MASS, MIN_MASS = 0.25, 0.75, 0.2
-SHORT_TRACK_INPUT_SIZE = 280  # of the backbone; between many labels, finer features gain nothing
 TRACKING_RADIUS_FRAMES = 3  # longer tracks are no more accurate than the model
 
 
@@ -43,8 +42,7 @@ def teach_tracks(plan: Runs) -> Runs:
 
     From a few frames alone, it often fails to learn which of two legs is which.
     """
-    recipe = plan.recipe.derive({"propagation_input_size": SHORT_TRACK_INPUT_SIZE})
-    get_keyframes, runs = cache(lambda: Keyframes(plan.store, recipe, False)), []
+    get_keyframes, runs = cache(lambda: Keyframes(plan.store, plan.recipe, False)), []
     for run in plan.runs:
         file = run.path.with_name(f"{run.path.name}_{PROPAGATED_FILE}")
         if not (run.folder(0) / "last.pth").is_file():
