@@ -95,7 +95,8 @@ def _is_wide(layer: nn.Module) -> bool:
     if type(layer) is nn.Linear:
         return layer.in_features >= MIN_INPUTS
     return (
-        type(layer) in (nn.Conv2d, TrainedPointwiseConv)
+        isinstance(layer, nn.Conv2d)
+        and type(layer) in (nn.Conv2d, TrainedPointwiseConv)
         and (layer.groups, layer.padding_mode) == (1, "zeros")
         and not isinstance(layer.padding, str)
         and layer.in_channels >= MIN_CONV_CHANNELS
