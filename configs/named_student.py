@@ -13,7 +13,7 @@ flip_pairs = ()
 
 image_size = 128
 width = 24
-fold_ratio = 0.3
+fold_ratio = 0.25
 min_labels_for_split = 100
 num_unlabelled = 200
 self_training_ratio = 0.4
