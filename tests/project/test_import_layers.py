@@ -104,7 +104,7 @@ ROWS = {
         "",
     ],
     "zoo": [
-        *("", "package", "catalog", "hub", "models", "convert", "recordings", "results"),
+        *("", "package", "catalog", "hub", "models", "convert", "results"),
         *("inference", "rendering", "evaluation", "reports", "training", "distillation"),
         *("fewshot", "annotate", "cli", "commands"),
     ],

@@ -11,6 +11,7 @@ import cv2
 import numpy as np
 import torch
 
+from components.data.formats.frame_names import FrameNames
 from components.data.media.files import recording_name
 from components.data.media.grayscale import expand_gray
 from components.data.media.recording import Recording
@@ -88,7 +89,8 @@ def read_stored_masks(recording: Recording) -> Masks | None:
             keys[place] = spool.append(png, store.window(clip, t))
     finders = {store.finding(clip).get("finder") for clip in recording.clips}
     origin = ", ".join(sorted(filter(None, finders)))
-    frames = recording.frame_names(recording_name(recording.path), length)
+    name = recording_name(recording.path)
+    frames = recording.image_names(name, length) or FrameNames(name, length)
     return Masks(origin, frames, sizes, recording.predicted_frames(length), spool, keys)
 
 

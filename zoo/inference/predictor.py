@@ -15,6 +15,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from components.data.formats.frame_names import FrameNames
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
 from components.data.media.frame import Frame
@@ -544,7 +545,7 @@ class Predictor:
         return Tracks(
             names=self.model.keypoints["names"],
             edges=[(int(a), int(b)) for a, b in self.model.keypoints["edges"]],
-            frames=recording.frame_names(name, num_frames),
+            frames=recording.image_names(name, num_frames) or FrameNames(name, num_frames),
             xy=points[..., :2],
             scores=points[..., 2] if has_scores else None,
             source=recording.media(),

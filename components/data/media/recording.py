@@ -13,8 +13,6 @@ from typing import Any, ClassVar
 
 import numpy as np
 
-from components.data.formats.frame_names import FrameNames
-from components.data.formats.regions import Regions
 from components.data.media.displayed import read_displayed
 from components.data.media.files import is_single_image, recording_name
 from components.data.media.frame import Frame
@@ -65,7 +63,7 @@ class Recording:
 
     reader: VideoReader | None = None
     images: Sequence[Path] = ()
-    regions: Regions | None = None
+    regions: Any = None  # `formats.regions.Regions`, which builds on this package
     part: range | None = None
     input_side: int | None = None
     clips: Sequence[int] = (0,)
@@ -176,7 +174,7 @@ class Recording:
         """How many of the declared frames a pass could not decode."""
         return self._num_left_out if self.reader is None else self.reader.missing
 
-    def restrict(self, regions: Regions | None, part: range | None) -> None:
+    def restrict(self, regions: Any, part: range | None) -> None:
         """Limit `iter_frames` and `sample` to a part, whose numbers count the frames from 0.
 
         Raises:
@@ -301,10 +299,8 @@ class Recording:
         merged[rows] = values[0]
         return merged
 
-    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
-        """Return the names of its images, or their paths if these repeat; else ``name/000000``."""
-        if not self.images:
-            return FrameNames(name, num_frames)
+    def image_names(self, name: str, num_frames: int) -> Sequence[str]:
+        """Return the names of its images, or their paths if these repeat; none for other frames."""
         images = self.images[:num_frames]
         names = [image.name for image in images]
         return names if len(set(names)) == len(names) else [each.as_posix() for each in images]

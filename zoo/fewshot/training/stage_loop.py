@@ -15,7 +15,7 @@ from registry import plugins
 from registry.config.loader import load_config
 from registry.findings import Finding, warn
 from registry.runtime.progress import log_to, write_line
-from zoo.distillation.students import train_student
+from registry.training.networks import length_options, train_network
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation.model_selection import (
     Validation,
@@ -41,7 +41,6 @@ from zoo.fewshot.training.pseudo_labels import (
     write_pseudo_labels,
 )
 from zoo.moved_projects import frames_key
-from zoo.training.part_training import length_options
 from zoo.training.process_pool import run_in_processes
 
 # A later stage is taken unless its error is this much larger: few frames make a noisy estimate.
@@ -219,10 +218,12 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
     options |= length_options(run.cfg, iterations, settings.batch_factor, settings.lr_factor)
     if run.fold is not None:  # only the final run becomes a model that describes its images
         options |= {"train.measure_images": False, "train.panels_every": 0}
+        if plan.recipe.is_student:  # it is tested on crops, so it need not learn to find them
+            options |= {"data.train.always_present": True, "data.train.mask_frames": 0}
     if stage:
         options[f"{frames_key(run.cfg)}.exclude_fold"] = None
         options["train.init"] = dict.fromkeys(plan.recipe.pixel_parts, previous.name)
         if run.cfg["losses"].get("annotated"):
             options["losses.annotated.deviation"] = plan.recipe.cfg["self_training_deviation"]
     cfg = plan.refine(load_config(run.cfg, options), stage)
-    train_student(cfg, run.folder(stage), trial_step=run.fold is None)
+    train_network(cfg, run.folder(stage), trial_step=run.fold is None)

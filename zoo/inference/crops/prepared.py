@@ -9,7 +9,6 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions, parse_regions
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.frame import Frame
@@ -234,9 +233,9 @@ class PreparedRecording(Recording):
             self._length = self._index_video() if is_numbered else self._index_images()
         return self._length
 
-    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
-        """Return ``name/000000``, ... or ``name/FILE``."""
-        return [f"{name}/{file}" for file in self._file_names] or FrameNames(name, num_frames)
+    def image_names(self, name: str, num_frames: int) -> Sequence[str]:
+        """Return ``name/FILE`` for each image; none for the frames of a video."""
+        return [f"{name}/{file}" for file in self._file_names]
 
     def frame_sizes(self, num_frames: int) -> Array | None:
         """Return the sizes of the recording's frames, not those of the crops."""

@@ -151,9 +151,9 @@ class CropsOfImages(PreparedRecording):
     def _count_frames(self) -> int:
         return self._whole.expected_length
 
-    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
+    def image_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return the names of the images."""
-        return self._whole.frame_names(name, num_frames)
+        return self._whole.image_names(name, num_frames)
 
     def frame_sizes(self, num_frames: int) -> Array:
         """Return the size of each image."""
