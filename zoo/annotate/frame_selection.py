@@ -13,10 +13,10 @@ from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.annotate.whole_frames import iter_estimates, uses_detector
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
-from zoo.fewshot.labels.label_table import FrameId
 from zoo.formatting import format_apart
 from zoo.inference.chain.estimates import Estimates
 from zoo.models.model import Model
+from zoo.training.labels.label_table import FrameId
 
 NUM_CANDIDATE_FRAMES = 400  # from which the frames to label are chosen
 # A model with a `min_mean_score` can be slow, so it predicts only a few of them.

@@ -11,7 +11,7 @@ from components.data.motion.point_tracking import track_or_hold, track_points
 from components.data.store.reader import FrameStore
 from registry.assignment import match
 from registry.type_aliases import Array
-from zoo.fewshot.labels.label_table import FrameId, labelled_instances
+from zoo.training.labels.label_table import FrameId, labelled_instances
 
 MAX_SHIFT = 0.5  # of an instance's extent; if its points are farther away, it is another one
 MAX_ROUND_TRIP_ERROR = 0.1  # of that extent, for a point that is tracked there and back

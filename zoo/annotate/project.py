@@ -25,8 +25,8 @@ from registry.type_aliases import Array
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
 from zoo.annotate.merging import merge_edit
 from zoo.annotate.page_points import from_page, only_placed
-from zoo.fewshot.labels.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
-from zoo.fewshot.labels.label_table import (
+from zoo.training.labels.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
+from zoo.training.labels.label_table import (
     LABELS_FILE,
     MIN_LABELLED_FRAMES,
     FrameId,
@@ -36,7 +36,7 @@ from zoo.fewshot.labels.label_table import (
     from_normalized,
     write_labels,
 )
-from zoo.fewshot.labels.undecided import (
+from zoo.training.labels.undecided import (
     UNDECIDED_FILE,
     Undecided,
     read_listed_undecided,

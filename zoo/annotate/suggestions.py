@@ -20,7 +20,7 @@ from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.annotate.feature_matching import VIEWS, View, match_keypoints
-from zoo.fewshot.labels.label_table import FrameId
+from zoo.training.labels.label_table import FrameId
 
 IMAGE_SIZE_PX = 224
 MAX_REFERENCE_FRAMES = 24  # each takes 5 MB, and a pass of the backbone per view

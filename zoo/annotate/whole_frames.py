@@ -11,10 +11,10 @@ from components.data.media.frame import Frame
 from components.data.media.resize import fit_affine, fit_image, to_normalized
 from components.data.store.reader import FrameStore
 from registry.type_aliases import Array
-from zoo.fewshot.labels.label_table import FrameId
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.predictor import Predictor
 from zoo.models.model import Model
+from zoo.training.labels.label_table import FrameId
 
 
 def read_window(data: FrameStore, frame: FrameId) -> Array | None:

@@ -127,9 +127,9 @@ def run(
     from zoo.annotate.serving import PAGE
     from zoo.annotate.session import AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
-    from zoo.fewshot.labels.empty_frames import EMPTY_FILE
-    from zoo.fewshot.labels.label_table import check_prepared
     from zoo.models.load import best_device
+    from zoo.training.labels.empty_frames import EMPTY_FILE
+    from zoo.training.labels.label_table import check_prepared
 
     check_prepared(data)
     names = [name.strip() for name in points.split(",") if name.strip()]
@@ -164,7 +164,7 @@ def _is_result(path: Path) -> bool:
     from components.data.formats.result_formats import FORMATS
     from components.data.media.own_results import OVERLAY_SUFFIXES, TABLE_SUFFIX
     from components.data.store.database import is_prepared
-    from zoo.fewshot.labels.label_table import LABELS_FILE
+    from zoo.training.labels.label_table import LABELS_FILE
 
     if path.is_dir():
         return not is_prepared(path) and any(path.glob(f"*{TABLE_SUFFIX}"))

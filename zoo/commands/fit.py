@@ -146,7 +146,7 @@ def run(
 
 
 def _describe_untested(result: FitResult) -> list[str]:
-    from zoo.fewshot.labels.label_table import MIN_LABELLED_FRAMES
+    from zoo.training.labels.label_table import MIN_LABELLED_FRAMES
 
     lines = [
         f"The model's error is unknown: a test needs {MIN_LABELLED_FRAMES} labelled frames, and "

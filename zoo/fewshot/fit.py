@@ -31,18 +31,7 @@ from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.evaluation.conclusion import conclude, conclude_untested
 from zoo.fewshot.evaluation.linear_probe import LinearProbe, load_landmark_model
 from zoo.fewshot.evaluation.report import FitResult as FitResult
-from zoo.fewshot.labels.label_table import (
-    LABELS_FILE,
-    MIN_LABELLED_FRAMES,
-    allows_test,
-    among,
-    matches_label_table,
-    open_labelled,
-    single_poses,
-    write_labels,
-)
 from zoo.fewshot.labels.propagation import open_propagated
-from zoo.fewshot.labels.undecided import find_undecided_names
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
@@ -56,6 +45,17 @@ from zoo.fewshot.training.pseudo_labels import teach_tracks
 from zoo.fewshot.training.stage_loop import train_stages
 from zoo.models.load import load
 from zoo.models.model import Model
+from zoo.training.labels.label_table import (
+    LABELS_FILE,
+    MIN_LABELLED_FRAMES,
+    allows_test,
+    among,
+    matches_label_table,
+    open_labelled,
+    single_poses,
+    write_labels,
+)
+from zoo.training.labels.undecided import find_undecided_names
 
 LOG_FILE = "fit.log"
 

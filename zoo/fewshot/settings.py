@@ -33,7 +33,6 @@ from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
-from zoo.fewshot.labels.label_table import LABELS_FILE, digest_labels
 from zoo.fewshot.planning.schedule import PLAN_FILE
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import (
@@ -47,6 +46,7 @@ from zoo.fewshot.recipe import (
 )
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.training.assembly import ASSEMBLED_KEY
+from zoo.training.labels.label_table import LABELS_FILE, digest_labels
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 STUDENT_KEY = "is_student"

@@ -32,7 +32,7 @@ from registry.runtime.progress import write_line
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.models.load import load
 from zoo.models.model import Model
-from zoo.models.publishing.privacy import without_local_finder
+from zoo.models.privacy import without_local_finder
 from zoo.package.writer import staging_folder
 
 Format = Literal["onnx", "torch_export"]

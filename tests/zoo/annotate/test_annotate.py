@@ -26,7 +26,7 @@ from zoo.annotate.session import AnnotationSession
 from zoo.annotate.suggestions import load_pretrained_features
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.labels.label_table import open_labelled
+from zoo.training.labels.label_table import open_labelled
 
 NAMES = ("nose", "left_ear", "right_ear", "tail")
 POSE = np.array([[0, -0.5], [-0.25, -0.15], [0.25, -0.15], [0, 0.5]])
@@ -293,7 +293,7 @@ def test_a_change_that_cannot_be_made_changes_nothing(data, monkeypatch):
         raise OSError("no space")
 
     monkeypatch.setattr(
-        "zoo.fewshot.labels.label_table.write_labels", full_disk
+        "zoo.training.labels.label_table.write_labels", full_disk
     )  # for the backup only
     with pytest.raises(OSError, match="no space"):
         session.remove_point("tail")

@@ -23,7 +23,7 @@ from zoo.annotate.serving import PAGE
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.labels.label_table import labelled_instances, open_labelled
+from zoo.training.labels.label_table import labelled_instances, open_labelled
 
 
 def prepare(folder, out, *options):

@@ -26,15 +26,15 @@ from zoo.fewshot.detection import decision
 from zoo.fewshot.detection.decision import _gains_from_crops
 from zoo.fewshot.detection.frames import crops_around, crops_on_trunks
 from zoo.fewshot.detection.held_out import detect_held_out
-from zoo.fewshot.labels.empty_frames import write_empty
-from zoo.fewshot.labels.label_table import (
+from zoo.fewshot.planning.schedule import Schedule
+from zoo.fewshot.recipe import load_recipe
+from zoo.training.labels.empty_frames import write_empty
+from zoo.training.labels.label_table import (
     from_normalized,
     labelled_instances,
     open_labelled,
     write_labels,
 )
-from zoo.fewshot.planning.schedule import Schedule
-from zoo.fewshot.recipe import load_recipe
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 

@@ -35,9 +35,9 @@ from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.fewshot.evaluation.cross_validation import mask_unlearnable, mean_baseline_errors
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
-from zoo.fewshot.labels.label_table import from_normalized, normalize, open_labelled
 from zoo.fewshot.planning.config_options import label_options, rotation_spread
 from zoo.fewshot.training.pseudo_labels import track_labels
+from zoo.training.labels.label_table import from_normalized, normalize, open_labelled
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 

@@ -5,7 +5,7 @@ import pytest
 
 from components.data.formats.mirror_symmetry import infer_mirroring
 from zoo.fewshot.evaluation.cross_validation import choose_folds, folds_by_recording
-from zoo.fewshot.labels.label_table import among
+from zoo.training.labels.label_table import among
 
 SIDE_VIEW = [0.5 - 0.4j, 0.2 - 0.1j, -0.5 - 0.1j, 0.2 + 0.5j, -0.4 + 0.5j]
 TOP_VIEW = [-0.5j, -0.2 - 0.3j, 0.2 - 0.3j, 0.1j, 0.5j]

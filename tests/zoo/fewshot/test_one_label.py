@@ -22,13 +22,13 @@ from tests.support.tiny.walking_animal import NAMES, page_points, truth
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import settings
-from zoo.fewshot.labels.label_table import from_normalized, open_labelled, write_labels
 from zoo.fewshot.labels.next_frame import least_confident
 from zoo.fewshot.labels.propagation import choose_rotation, open_propagated, propagate_keypoints
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.training.warm_start import learned_frames
 from zoo.models.runs import describe_fit, training_seconds
 from zoo.moved_projects import relocated_paths
+from zoo.training.labels.label_table import from_normalized, open_labelled, write_labels
 
 PATCHES = 24
 CELLS = plane(GRID_SIZE, GRID_SIZE)
@@ -103,7 +103,7 @@ def test_the_next_frame_is_the_least_confident_that_shows_the_subject():
 def data(walk_set, tmp_path):
     data = shutil.copytree(walk_set, tmp_path / "set")
     session = AnnotationSession(data, (*NAMES, "hidden"), 1)
-    session.set_instances(0, 20, [[*page_points(session, 0, 20), None]])
+    session.set_instances(0, 20, [[*page_points(session, 0, 20), "hidden"]])
     return data
 
 
@@ -187,7 +187,7 @@ def test_one_label_gives_an_ordinary_model_and_no_error(data, tmp_path, capsys):
     assert stage["iterations"] == 3
     assert model.predict(torch.rand(1, 3, 64, 64)).landmarks.xy.isfinite().all()
     state = AnnotationSession(data, model=str(out)).handle_request("/state", None)
-    assert not state["incomplete"]  # such frames would open first
+    assert not state["unfinished"]  # such frames would open first
     assert f"clip/{state['proposed'][0][1]:06d}" == result["next_frame"] != "clip/000020"
 
     assert zoo.fit(data, out, options=options).next_frame == result["next_frame"]

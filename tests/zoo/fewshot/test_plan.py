@@ -6,11 +6,11 @@ import pytest
 
 from zoo.cli import main
 from zoo.fewshot.evaluation.cross_validation import choose_split
-from zoo.fewshot.labels.label_table import open_labelled
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import make_plan
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import load_recipe
+from zoo.training.labels.label_table import open_labelled
 
 
 @pytest.mark.slow

@@ -21,7 +21,7 @@ from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
 from zoo.cli import main
 from zoo.errors import PublishRefusedError
-from zoo.models.publishing import privacy
+from zoo.models import privacy
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore:the subject finder needs"),

@@ -18,8 +18,8 @@ from components.data.store.reader import FrameStore
 from tests.support.cases import for_each
 from zoo.annotate.project import LabelProject
 from zoo.cli import main
-from zoo.fewshot.labels.label_table import from_normalized, labelled_instances, open_labelled
 from zoo.inference.anchors import read_identities, select_recording
+from zoo.training.labels.label_table import from_normalized, labelled_instances, open_labelled
 
 KEYPOINTS = ["nose", "Rücken", "left ear", "tail_x", "=paw", "a,b"]
 INDIVIDUALS = ["ann", "bob 2", "bob 10", "émil"]  # in natural order

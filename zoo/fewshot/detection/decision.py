@@ -40,10 +40,10 @@ from zoo.fewshot.detection.frames import (
 )
 from zoo.fewshot.detection.held_out import held_out_boxes
 from zoo.fewshot.detection.trial import crops_are_better
-from zoo.fewshot.labels.label_table import LABELS_FILE
 from zoo.fewshot.planning.config_options import MIN_FRAMES_FOR_UPRIGHT, is_upright
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
+from zoo.training.labels.label_table import LABELS_FILE
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials

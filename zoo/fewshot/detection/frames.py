@@ -20,8 +20,8 @@ from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.type_aliases import Array
-from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import (
+from zoo.training.labels.empty_frames import read_empty
+from zoo.training.labels.label_table import (
     FrameId,
     from_normalized,
     labelled_instances,

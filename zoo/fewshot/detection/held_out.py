@@ -31,8 +31,8 @@ from zoo.fewshot.detection.frames import (
     iter_whole_frames,
     window_crops,
 )
-from zoo.fewshot.labels.label_table import FrameId
 from zoo.fewshot.recipe import Recipe
+from zoo.training.labels.label_table import FrameId
 
 # in the folder of the trials
 BOXES_FILE, CROPS_FILE, RUN_DIR = "held_out_boxes.json", "held_out_crops.pth", "half_detector"

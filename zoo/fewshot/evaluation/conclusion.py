@@ -24,17 +24,17 @@ from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.evaluation.model_selection import Validation, choose_models
 from zoo.fewshot.evaluation.report import FitResult, method_folder, summarize
-from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import (
+from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
+from zoo.fewshot.planning.plan import Run
+from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
+from zoo.training.labels.empty_frames import read_empty
+from zoo.training.labels.label_table import (
     frame_name,
     is_in_sequence,
     locate_frames,
     single_poses,
     whole_name,
 )
-from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
-from zoo.fewshot.planning.plan import Run
-from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
 
 NUM_CANDIDATE_FRAMES = 16  # for the next label
 

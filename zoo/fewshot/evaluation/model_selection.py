@@ -17,11 +17,11 @@ from registry.type_aliases import Array
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
 from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions
-from zoo.fewshot.labels.label_table import is_filmed, normalize
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.recipe import FEATURES
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig, iter_batches, to_points
 from zoo.fewshot.training.head_training import feature_cache
+from zoo.training.labels.label_table import is_filmed, normalize
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
 BOTTLENECK_PENALTY = 1.08  # on the error with another than the recipe's, which is usually better

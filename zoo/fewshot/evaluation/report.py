@@ -17,11 +17,11 @@ from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.fewshot.evaluation import cross_validation as cv
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
-from zoo.fewshot.labels.label_table import normalize, single_poses
 from zoo.fewshot.planning.schedule import StageScores
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.training.assembly import RUN_LOGS
+from zoo.training.labels.label_table import normalize, single_poses
 
 NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
 ALTERNATIVES = ("small", "large")  # models beside the result

@@ -9,7 +9,7 @@ import numpy as np
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array
-from zoo.fewshot.labels.label_table import FrameId
+from zoo.training.labels.label_table import FrameId
 
 NEXT_FRAME_FILE = "next_frame.txt"  # in the folder of a `fit`
 MIN_RELATIVE_SCORE = 0.5  # of the median frame; below it, a frame without a mask may be empty

@@ -44,8 +44,12 @@ from registry.runtime.precision import convert_network, select_precision
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.fewshot.evaluation.batch_predict import to_batch
-from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import (
+from zoo.fewshot.planning.config_options import find_mirrored, rotation_spread
+from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
+from zoo.fewshot.recipe import FEATURES, Recipe
+from zoo.fewshot.settings import build_pretrained
+from zoo.training.labels.empty_frames import read_empty
+from zoo.training.labels.label_table import (
     FrameId,
     add_poses,
     is_in_sequence,
@@ -53,10 +57,6 @@ from zoo.fewshot.labels.label_table import (
     single_poses,
     write_labels,
 )
-from zoo.fewshot.planning.config_options import find_mirrored, rotation_spread
-from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
-from zoo.fewshot.recipe import FEATURES, Recipe
-from zoo.fewshot.settings import build_pretrained
 
 DEFAULT_BACKBONE = {"type": "encoders/pretrained"}  # of a recipe that has none in its model
 PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone

@@ -16,7 +16,6 @@ from registry.errors import ConfigError
 from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.device import select_device
 from zoo.fewshot.evaluation.cross_validation import NUM_FOLDS
-from zoo.fewshot.labels.label_table import among, frame_name, labelled_instances
 from zoo.fewshot.labels.propagation import choose_rotation, covers_set
 from zoo.fewshot.planning.config_options import MOSTLY_UPRIGHT_ROTATION_DEG, is_mostly_upright
 from zoo.fewshot.planning.schedule import (
@@ -30,6 +29,7 @@ from zoo.fewshot.planning.sizes import apply_sizes, choose_sizes
 from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.fewshot.planning.timing import Timing
 from zoo.fewshot.recipe import PIXELS, Recipe
+from zoo.training.labels.label_table import among, frame_name, labelled_instances
 
 PLANNED_SHARE = 0.96  # of the budget; stages rather take longer than predicted
 MIN_USED_SHARE = 0.7  # of the budget; with less, another stage is tried

@@ -15,7 +15,7 @@ from components.ops.stats.procrustes import align_all, mean_squared_distance, to
 from registry.runtime.progress import write_line
 from registry.training.networks import SPLITS
 from registry.type_aliases import Array
-from zoo.fewshot.labels.label_table import is_filmed, labelled_instances, normalize, single_poses
+from zoo.training.labels.label_table import is_filmed, labelled_instances, normalize, single_poses
 
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright
 MIN_FRAMES_FOR_UPRIGHT = 8  # fewer labelled frames may agree in direction by chance

@@ -20,12 +20,12 @@ from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
 from zoo.fewshot.detection.decision import TrainedDetector
 from zoo.fewshot.evaluation import cross_validation as cv
-from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import FrameId, locate_frames, single_poses, write_labels
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.moved_projects import frames_key
+from zoo.training.labels.empty_frames import read_empty
+from zoo.training.labels.label_table import FrameId, locate_frames, single_poses, write_labels
 
 MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each
 INIT_DIR = "init"  # beside the runs: the weights that they start from

@@ -14,12 +14,12 @@ from components.data.students.stored_examples import select_sure
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo.fewshot import settings
-from zoo.fewshot.labels.empty_frames import read_empty
-from zoo.fewshot.labels.label_table import frame_name, is_in_sequence, labelled_instances
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DEFAULT_RECIPE, STUDENT_RECIPE, Recipe, load_recipe
 from zoo.inference.student import is_student
 from zoo.models.model import Model
+from zoo.training.labels.empty_frames import read_empty
+from zoo.training.labels.label_table import frame_name, is_in_sequence, labelled_instances
 
 MAX_OUTSIDE_SHARE = 0.5  # of a keypoint's labels
 NO_MASKS = "the labels are not of a video with masks"

@@ -12,7 +12,6 @@ from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.image_size import require_square
 from zoo.fewshot.detection.frames import crops_around
-from zoo.fewshot.labels.label_table import is_filmed, labelled_instances
 from zoo.fewshot.planning.config_options import MOSTLY_UPRIGHT_ROTATION_DEG
 from zoo.fewshot.planning.schedule import (
     ATTENTION_KEY,
@@ -28,6 +27,7 @@ from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 from zoo.fewshot.settings import build_pretrained
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
+from zoo.training.labels.label_table import is_filmed, labelled_instances
 
 BASE_SIZE, LARGER_SIZES = 128, (192, 256)
 CELLS_BETWEEN_KEYPOINTS = 2  # of a heatmap, which has half the image's side

@@ -31,7 +31,6 @@ from registry.thresholds import THRESHOLDS_KEY
 from registry.training.work_dir import load_pipeline
 from registry.type_aliases import Array
 from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE, to_batch
-from zoo.fewshot.labels.label_table import normalize
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
@@ -42,6 +41,7 @@ from zoo.fewshot.training.head_training import (
     load_head,
 )
 from zoo.training.assembly import assemble_run
+from zoo.training.labels.label_table import normalize
 
 NUM_BATCH_NORM_FRAMES = 24
 FIRST_FEATURE_WEIGHT, FIRST_MODEL_LOCK = 0.75, ".first_model.claim"

@@ -25,10 +25,10 @@ from registry.training.networks import (
     train_network,
     trained_weights,
 )
-from zoo.fewshot.labels.label_table import FrameId, normalize
 from zoo.fewshot.planning.plan import INIT_DIR, Run, Runs
 from zoo.fewshot.recipe import Recipe
 from zoo.training.labelled_images import write_image_dataset
+from zoo.training.labels.label_table import FrameId, normalize
 
 HEAD_FILE, HEAD_DIR = "head.pth", "head"  # in the folder of a stage: the weights, and their run
 IMAGES_DIR = "images"  # beside the stages

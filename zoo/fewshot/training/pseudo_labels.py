@@ -17,7 +17,13 @@ from components.data.store.reader import FrameStore
 from components.ops.flips import flip_order
 from registry.config.loader import load_config
 from registry.type_aliases import Array
-from zoo.fewshot.labels.label_table import (
+from zoo.fewshot.labels.propagation import Keyframes
+from zoo.fewshot.planning.config_options import mirrored_pairs
+from zoo.fewshot.planning.plan import Run, Runs
+from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE
+from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
+from zoo.moved_projects import frames_key
+from zoo.training.labels.label_table import (
     FrameId,
     add_poses,
     from_normalized,
@@ -25,12 +31,6 @@ from zoo.fewshot.labels.label_table import (
     single_poses,
     write_labels,
 )
-from zoo.fewshot.labels.propagation import Keyframes
-from zoo.fewshot.planning.config_options import mirrored_pairs
-from zoo.fewshot.planning.plan import Run, Runs
-from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE
-from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
-from zoo.moved_projects import frames_key
 
 # A keypoint gets no pseudo-label in its least confident frames, unless even there it is confident.
 DROPPED_SHARE, CONFIDENT_MASS, MIN_MASS = 0.25, 0.75, 0.2

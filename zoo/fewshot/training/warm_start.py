@@ -19,7 +19,6 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime.progress import write_line
 from registry.training.networks import save_weights
-from zoo.fewshot.labels.label_table import LABELS_FILE
 from zoo.fewshot.planning.plan import FINAL_RUN, INIT_DIR, Run, Runs
 from zoo.fewshot.planning.schedule import ENCODER_KEY
 from zoo.fewshot.planning.sizes import (
@@ -32,6 +31,7 @@ from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.models.model import Model
+from zoo.training.labels.label_table import LABELS_FILE
 
 LEARNED_FILE = f"{FINAL_RUN}_train.csv"  # the user's labels that a model has learned
 HEAD_OUTPUTS = ("out", "linear")  # the layers of a head that have a channel for each keypoint

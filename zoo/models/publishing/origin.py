@@ -17,8 +17,8 @@ from registry.runtime.progress import write_line
 from zoo.catalog.model_refs import Access
 from zoo.errors import ZooError
 from zoo.models.model import Model
+from zoo.models.privacy import OWN_MODEL
 from zoo.models.publishing.model_card.card import find_credits
-from zoo.models.publishing.privacy import OWN_MODEL
 from zoo.models.publishing.run_history import History, read_history
 from zoo.models.weights import read_backbones
 from zoo.package.card_edits import get_user_notes

@@ -33,7 +33,7 @@ from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.catalog.model_refs import CHECKPOINTS
 from zoo.models.architecture import get_architecture
-from zoo.models.publishing.privacy import (
+from zoo.models.privacy import (
     OWN_MODEL,
     PRIVATE,
     find_public_words,

@@ -24,7 +24,7 @@ from tests.support.readers.walking_mouse import (
     write_table,
 )
 from zoo.cli import main
-from zoo.fewshot.labels.label_table import open_labelled
+from zoo.training.labels.label_table import open_labelled
 
 X, Y = POINTS[..., 0], POINTS[..., 1]
 MISTAKES = [

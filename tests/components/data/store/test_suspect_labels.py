@@ -18,7 +18,7 @@ from zoo.annotate.session import AnnotationSession
 from zoo.cli.web_server import create_server
 from zoo.fewshot.evaluation.cross_validation import HeldOutPredictions, assign_folds
 from zoo.fewshot.evaluation.report import summarize
-from zoo.fewshot.labels.label_table import labelled_instances
+from zoo.training.labels.label_table import labelled_instances
 
 LABELS = POINTS.copy()
 LABELS[5, [0, 3]] = POINTS[5, [3, 0]]

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from components.data.formats.text import decode_text
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
-from zoo.fewshot.labels.label_table import FrameId, frame_name
+from zoo.training.labels.label_table import FrameId, frame_name
 
 EMPTY_FILE = "empty.json"  # in the folder of a dataset, while there are such frames
 

@@ -16,8 +16,8 @@ import numpy as np
 from components.data.formats.text import read_text
 from components.data.store.reader import FrameStore
 from registry.io.atomic import write_json
-from zoo.fewshot.labels.empty_frames import find_frames
-from zoo.fewshot.labels.label_table import FrameId, frame_name, locate_frames
+from zoo.training.labels.empty_frames import find_frames
+from zoo.training.labels.label_table import FrameId, frame_name, locate_frames
 
 UNDECIDED_FILE = "unchecked.json"  # in the folder of a dataset, while there are such points
 
