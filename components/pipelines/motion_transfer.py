@@ -25,7 +25,6 @@ from components.wiring.connections import (
 )
 from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
-from registry.conditions import only_with
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, map_tensors, need, nested
 from registry.ports import get_ports
 from registry.protocols import (
@@ -44,9 +43,6 @@ IMAGE_FIELDS = ("deformed", "render")
 
 
 @PIPELINES.register_module("pipelines/motion_transfer")
-@only_with(
-    "a conditional image_critic", lambda a: a.image_critic and a.rasterizer, "through_critic"
-)
 class MotionTransfer(RenderingPipeline):
     """Landmarks of both images -> dense motion -> warped source features -> decoder.
 

@@ -33,6 +33,7 @@ from components.rendering.bodies.geometry import is_shown, place_pose
 from components.rendering.bodies.limits import measure_stray_legs
 from components.rendering.context_background import context_background, measure_zoom
 from registry.contract import Batch, Landmarks, Outputs, need
+from registry.findings import Finding, warn
 from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
 from registry.protocols import (
     AppearanceEncoder,
@@ -191,19 +192,22 @@ class PoseForecast(Articulated):
     def forecast(self, frames: Tensor, steps: int, fps: float | None = None) -> Tensor:
         """Predict the frames that follow clips of ``fps`` frames a second, by default frame_rate.
 
+        A clip without a person stands still, with a warning, so that a whole batch can be scored.
+
         Shapes:
             (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
 
         Raises:
             ValueError: the frames have another shape or type, or span less than 1 / frame_rate, or
-                the forecast would be too long, or nobody is in the last frames.
+                the forecast would be too long.
         """
         if frames.ndim != 5 or frames.shape[2] != 3 or not frames.is_floating_point():
             raise ValueError(
                 f"frames of the shape {tuple(frames.shape)} and the type {frames.dtype} cannot be "
                 "forecast. Give floats in [0, 1] of the shape (clips, frames, 3, height, width)."
             )
-        return torch.stack(list(self.iter_forecast(frames, steps, frames[:, -1], fps=fps)), dim=1)
+        future = self.iter_forecast(frames, steps, frames[:, -1], fps=fps, is_strict=False)
+        return torch.stack(list(future), dim=1)
 
     @torch.no_grad()
     def iter_forecast(
@@ -215,10 +219,12 @@ class PoseForecast(Articulated):
         fps: float | None = None,
         stride: int = 1,
         times: Array | None = None,
+        is_strict: bool = True,
     ) -> Iterator[Tensor]:
         """Yield the frames of ``forecast`` one by one; ``frames`` are every stride-th of the clip.
 
         If they are unevenly spaced, ``times`` (T,) has the second at which each was taken.
+        With ``is_strict``, a clip without a person in its last frames raises ValueError.
 
         Shapes:
             (B, T, 3, H, W), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
@@ -239,18 +245,30 @@ class PoseForecast(Articulated):
         clips = torch.cat((frames[:, -count:-1], last[:, None]), dim=1)
         moments = np.arange(count) * interval * stride if times is None else times * self.frame_rate
         moments = moments[-clips.shape[1] :] - moments[-1]
-        each = [self._iter_frames(clip, moments, steps, interval, stride) for clip in clips]
+        each = [
+            self._iter_frames(clip, moments, steps, interval, stride, is_strict) for clip in clips
+        ]
         yield from map(torch.cat, zip(*each))
 
     def _iter_frames(
-        self, clip: Tensor, moments: Array, steps: int, interval: float, stride: int
+        self,
+        clip: Tensor,
+        moments: Array,
+        steps: int,
+        interval: float,
+        stride: int,
+        is_strict: bool,
     ) -> Iterator[Tensor]:
         """Yield the forecast of frames that were taken at moments (T,), in states up to 0."""
         if poses := self._follow(clip):
             earlier = clip[: len(clip) - len(poses) + 1]
             poses = [*trace_entrance(earlier, poses[0], _draw_mask(poses[0], clip)), *poses]
         if len(poses) < _count_frames(MIN_STATES, interval * stride):
-            raise ValueError(NOBODY)
+            if is_strict:
+                raise ValueError(NOBODY)
+            warn(Finding("no_person", NOBODY), stacklevel=3)
+            yield from [clip[-1:]] * steps
+            return
         span = math.ceil(ZOOM_SPAN / (interval * stride))
         spacing = float(np.diff(moments[-1 - span :]).mean())
         zoom = measure_zoom(clip[-1 - span :]) / spacing if spacing else 0.0

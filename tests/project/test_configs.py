@@ -28,6 +28,8 @@ from registry.config.sections import is_recipe
 from registry.contract import Batch
 from registry.data.loader import SeededDataset, collate
 from registry.evaluation.evaluator import evaluate
+from registry.io.provenance import RELEASE
+from registry.migrations.configs import RELEASE_KEY
 from registry.roles import READERS
 from registry.training.job import Job
 from registry.training.step import ClippingOptimWrapper
@@ -372,7 +374,7 @@ def check_one_number_changes_every_image_size(path):
 
 
 def check_saved_json_is_the_same_config(cfg, file):
-    file.write_text(json.dumps(cfg))
+    file.write_text(json.dumps({**cfg, RELEASE_KEY: RELEASE}))
     assert load_config(file) == json.loads(json.dumps(cfg))
 
 

@@ -52,7 +52,7 @@ CONSTANTS = {
     "points in all": label_limits.MAX_POINTS,
     "levels of nesting": label_limits.MAX_DEPTH,
     "regions in a file": regions.MAX_REGIONS,
-    "corners of a region": regions.MAX_CORNERS,
+    "corners of a region or zone": regions.MAX_CORNERS,
     "animals in a region": regions.MAX_ANIMALS,
     "files": reader.MAX_FILES,
     "bytes of a file without tensors": reader.MAX_SMALL_FILE_BYTES,

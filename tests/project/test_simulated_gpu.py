@@ -563,12 +563,12 @@ def serve_page(patch, folder, requests, *words):
 
 
 def test_the_page_of_edit(gpus, inputs):
-    requests = [(f"/points/{number}", None) for number in range(4)]
-    requests += [("/redraw/0", {"points": [[0.5, 0.5]] * 16, "appearance": 1, "layer": "render"})]
+    requests = [(f"/frame/{number}", None) for number in range(4)]
+    requests += [("/preview/0", {"points": [[0.5, 0.5]] * 16, "appearance": 1, "layer": "render"})]
     words = ["edit", "factorized-puppets", "photos"]
     *points, image = on_second_gpu(gpus, inputs, requests, *words, function=serve_page).result
-    assert np.shape(points) == (4, 16, 2)
-    assert image.startswith(b"\x89PNG")
+    assert np.shape([frame["points"] for frame in points]) == (4, 16, 2)
+    assert image["image"].startswith("data:image/png")
 
 
 @pytest.mark.promise("In a simulation")

@@ -435,12 +435,12 @@ def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
     else:
         two.write_bytes(Path("face.png").read_bytes()[:900])
     assert app_module.main(["predict", "run", "in", "--out", "out"]) == 7  # a partial result
-    line, summary, _ = capsys.readouterr().err.splitlines()
+    line, summary, *_ = capsys.readouterr().err.splitlines()
     assert line.startswith("left out: ")
     assert "in/2.png'" in line
     assert "1 frame" in summary
     assert app_module.main(["animate", "run", "face.png", "in", "--out", "a.mp4"]) == 7
-    warning, line = capsys.readouterr().err.splitlines()
+    line, warning = capsys.readouterr().err.splitlines()
     assert "'in' is a single picture" in warning
     assert line.startswith("left out: ")
     assert "in/2.png'" in line

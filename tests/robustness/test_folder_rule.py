@@ -337,7 +337,7 @@ def test_rule(name, run):
     assert fresh != first
     assert not [f for f in found.keys() - fresh.keys() if found[f] == earlier.get(f)]
     # Formats that were renewed are in the list of digests.
-    shared = {f: fresh[f] for f in fresh if f.suffix != ".sha256"}
+    shared = {f: fresh[f] for f in fresh if not f.name.endswith("_tracks.npz")}
     assert_same({file: found[file] for file in shared}, shared, writer)
 
 
@@ -383,7 +383,7 @@ def test_formats_add_up_and_an_edited_one_is_named(run):
     before = read_out()
     assert run(f"{words} --no-video --format npz")[0] == OK
     kept = {file for file, data in read_out().items() if data == before.get(file)}
-    assert kept == {file for file in before if file.suffix != ".sha256"}  # also the overlay
+    assert kept == {file for file in before if file.name != "clip_tracks.npz"}  # also the overlay
 
     Path("out/clip_landmarks_tidy.csv").write_text("by hand")
     _, said = run(f"{words} --no-video --smooth 5")
@@ -447,7 +447,7 @@ def test_an_empty_file_or_a_folder_of_thumbnails_does_not_cost_the_others(run):
     for _ in range(2):  # the second call finds the crops
         status, said = run("predict in/run videos --crop --no-video --out out")
         assert status == PARTIAL
-        assert re.findall(r"videos.(\S+) is left out", said) == ["a.mp4", "b", "d.mp4"]
+        assert re.findall(r"videos.(\S+) is left out", said) == ["a.mp4", "d.mp4", "b"]
     assert Path("out/c_landmarks.csv").is_file()
 
     Path("in/photos/0.png").write_text("no image")

@@ -48,7 +48,12 @@ class PageServer(ThreadingHTTPServer):
         The file is in the home folder, since a browser from a snap can read no other.
         """
         with tempfile.NamedTemporaryFile(
-            "w", prefix="keypoint-zoo-", suffix=".html", dir=Path.home(), delete=False
+            "w",
+            encoding="utf-8",
+            prefix="keypoint-zoo-",
+            suffix=".html",
+            dir=Path.home(),
+            delete=False,
         ) as file:
             self.launch_file = Path(file.name)
             file.write(f'<meta http-equiv="refresh" content="0; url={self.address}">')

@@ -8,7 +8,7 @@ from typing import Any
 
 from components.data.media.files import is_video
 from components.data.media.images import read_frame
-from components.data.media.recording import Recording
+from components.data.media.video import VideoReader
 from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.store.view_direction import ANY_ROTATION_DEG
@@ -106,18 +106,18 @@ def _choose_subject(model: Model, data: Path, subject: str | None) -> str | None
     """Return what the finder is told: the user's word, or else what the teacher knows."""
     assert model.preprocess is not None
     if subject is None and is_student(model) and data.is_file():
-        subject = _locate_subject(model, Recording(data))
+        subject = _locate_subject(model, VideoReader(data))
     if noun_of(model) is PERSON and not model.preprocess.subject:
         return add_learned(subject, ["person"], "")
     return model.preprocess.choose_subject(subject)
 
 
-def _locate_subject(model: Model, recording: Recording) -> str | None:
+def _locate_subject(model: Model, video: VideoReader) -> str | None:
     """Return the box of a student's surest sighting in a few frames; None if none is sure."""
-    length = len(recording.reader)
+    length = len(video)
     numbers = sorted({length * i // NUM_SOUGHT_FRAMES for i in range(NUM_SOUGHT_FRAMES)})
     with eval_mode(model):
-        sightings = map(make_observer(model).search, recording.reader.pick(numbers))
+        sightings = map(make_observer(model).search, video.pick(numbers))
         sure = [(found, t) for found, t in zip(sightings, numbers) if found and found.is_sure]
     if not sure:
         return None

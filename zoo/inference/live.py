@@ -106,7 +106,9 @@ class LivePredictor:
         self.names: list[str] = list(predictor.model.keypoints["names"])
         self._is_student = is_student(predictor.model)
         with eval_mode(predictor.model):
-            self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
+            self._chain = predictor.make_chain(
+                None, is_video=True, sample=lambda _: examples, follows=True
+            )
         if isinstance(self._chain, StudentChain):
             self._chain = replace(self._chain, search_interval=SEARCH_INTERVAL)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)

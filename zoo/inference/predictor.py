@@ -245,6 +245,7 @@ class Predictor:
         detect: bool = True,
         sample: Callable[[int], list[Frame]] | None = None,
         plan: PrecisionPlan | None = None,
+        follows: bool = False,
     ) -> Chain:
         """Return the stages that find the poses in frames.
 
@@ -257,8 +258,9 @@ class Predictor:
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
             plan: the precisions of its networks. By default, they compute as the model does.
+            follows: whether a student finds its subject, rather than take each image for a crop.
         """
-        if is_student(self.model):
+        if follows and is_student(self.model):
             whole, pose = WholeFrames(self.preprocess, 1), PoseEstimator(self.model)
             return StudentChain(whole, pose, observer=self._observer, is_ordered=is_video)
         if plan is None:
@@ -493,6 +495,7 @@ class Predictor:
             detect=not recording.is_prepared,
             sample=sample,
             plan=plan,
+            follows=True,
         )
         if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(

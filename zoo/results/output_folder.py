@@ -43,12 +43,19 @@ from zoo.results.result_record import (
     ResultRecord,
 )
 from zoo.results.tracks import Tracks, to_labels
+from zoo.results.zones import COLUMNS as ZONE_COLUMNS
 from zoo.results.zones import ZONES_SUFFIX, write_zone_table
 
 DOUBTFUL_SUFFIX = "_doubtful.csv"
 TABLE = FileKind("table", (".csv",), rb"\A(\xef\xbb\xbf)?file,")
-# an overlay or a cut-out by its note, or the file that names a precision
-MARKED = FileKind("result", (), CLIP.mark + rb"|\A(%b)\s*\Z" % "|".join(LOWER_PRECISIONS).encode())
+# An overlay or a cut-out by its note, a table that an interrupted call has left by its header, and
+# the file that names a precision.
+MARKS = (
+    CLIP.mark,
+    rb"\A(frame,time,individuals,reason|recording\t%b)" % "\t".join(ZONE_COLUMNS).encode(),
+    rb"\A(%b)\s*\Z" % "|".join(LOWER_PRECISIONS).encode(),
+)
+MARKED = FileKind("result", (), b"|".join(MARKS))
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
 
 

@@ -50,7 +50,9 @@ class Example:
 
     def decode(self) -> Array:
         """Return the image (h, w, 4) uint8: RGB, and the mask from 0 to 255."""
-        image = cv2.cvtColor(cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR), cv2.COLOR_RGB2RGBA)
+        image = cv2.cvtColor(
+            np.asarray(cv2.imdecode(self.jpeg, cv2.IMREAD_COLOR)), cv2.COLOR_RGB2RGBA
+        )
         image[..., 3] = self.decode_mask()
         return np.asarray(image)
 

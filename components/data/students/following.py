@@ -302,7 +302,7 @@ def _keep_main_part(mask: Array) -> Array:
     ends = starts + statistics[1:, 2:4]
     gaps = np.maximum(starts - ends[main], starts[main] - ends).max(axis=1) / len(mask)
     is_kept = (gaps <= 0) | ((gaps <= MAX_PART_GAP) & (areas >= MIN_PART_AREA * areas[main]))
-    return np.asarray(np.append(False, is_kept).take(parts))
+    return np.asarray(np.append(False, is_kept).take(parts.astype(np.intp)))
 
 
 def _spread_centers(length: int, side: float) -> list[float]:

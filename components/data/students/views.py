@@ -156,7 +156,7 @@ class Views:
         """Return a window in which a search might go wrong, given the one around the subject."""
         pixels, rivals = self._decode(index), self.examples[index].rivals
         if rivals and rng.random() < RIVAL_SHARE:
-            box = rivals[rng.integers(len(rivals))]
+            box = rivals[int(rng.integers(len(rivals)))]
             return self._jitter(_Window(box_centers(box), self._scales[index] * max(box[2:])), rng)
         # A search shows windows of up to the whole frame. Of a size that it was never shown, a
         # student says anything, and is sure of it.

@@ -381,6 +381,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "filled": 0,
         "summary": None,
         "worst_region": "",
+        "zones": None,
         "precision": "float32",
         "networks": [],
         "masks": None,
@@ -397,6 +398,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
     assert err.splitlines() == [
         f"{tmp_path}/two/a_landmarks.csv: 1 frame, {keypoints['count']} landmarks",
         f"look at the points: {tmp_path}/two/a_landmarks.png",
+        f"to correct them: keypoint-zoo annotate {tmp_path}/two/a_landmarks.csv",
     ]
     assert (tmp_path / "two/a_landmarks.csv").read_text().splitlines()[1] == line
     # a file where the folder of the results should be: said before the model is loaded

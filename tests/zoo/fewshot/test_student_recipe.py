@@ -167,7 +167,7 @@ def test_labels_give_a_student_with_masks_that_follows_the_way_back(data, tmp_pa
     assert iou(tracks.masks[5][0], disc(walk(5))) > 0.8
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 def test_a_student_resumes_after_a_move_and_is_continued_with_more_labels(
     data, tmp_path, monkeypatch, capsys

@@ -142,7 +142,7 @@ def test_a_row_of_a_listing_of_a_wrong_kind(row, hub, client, tmp_path):
 def test_a_commit_is_looked_up_if_its_answer_is_not_one(hub, client, package):
     for raw in (http(b"{}"), http(HTML), http(b"[]")):
         hub.fault("POST .*/commit/", raw=raw)
-        error = client.fail("zoo.hub.upload.push", package, "alice/x", token=ALICE)
+        error = client.fail("zoo.hub.upload.push", package, "alice/x", token=ALICE, private=False)
         assert "Nothing was published: main is still at" in said(error)
         hub.faults.clear()
 

@@ -356,10 +356,10 @@ def test_a_model_that_was_trained_on_crops_asks_for_them():
     usage = text.split("## Use")[1].split("##")[0]
     assert "1.5 times as wide as the subject is long" in usage
     options = _parsed(shlex.split(re.search(r"```bash\n(.*?)```", usage, re.DOTALL)[1])[1:])
-    assert (options["ref"], options["crop"]) == ("hf:lab/tiny", True)
+    assert (options["ref"], options["crop"]) == ("hf:lab/tiny", None)
     assert get_repo_id(text) == "lab/tiny"
     for whole_frames in (config(), config(usual=statistics | {"room": None})):
-        assert "--crop" not in render(whole_frames)
+        assert "crops by itself" not in render(whole_frames)
 
 
 def test_what_the_card_tells():

@@ -97,7 +97,7 @@ def test_it_has_the_weights_of_factorized_people_and_refuses_an_empty_clip():
     assert all(torch.equal(model.state_dict()[key], value) for key, value in drawing.items())
     wall = torch.full((1, 3, 3, 64, 80), 0.7)
     with pytest.raises(ValueError, match="no person is found in the last frames"):
-        model.forecast(wall, 3)
+        next(model.iter_forecast(wall, 3, wall[:, -1]))
 
 
 def test_a_last_frame_with_misread_legs_is_not_the_one_that_is_drawn(clips, monkeypatch):

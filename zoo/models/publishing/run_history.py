@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import math
+import re
 import shlex
 import subprocess
 from collections.abc import Collection, Mapping, Sequence
@@ -321,7 +322,13 @@ def _redact_inference(row: Mapping[str, Any], words: Collection[str]) -> dict[st
     if row["code"].startswith("prior_"):
         return dict(row)
     key = PRIVATE if row["key"].startswith("origins.") else row["key"]
-    return {**redact(row, words), "code": row["code"], "key": key}
+    settings = row.get("settings", ())
+    numeric = [each for each in settings if re.fullmatch(r"\w+=[\d\s.,e()\[\]-]+", str(each))]
+    return {
+        **redact(row, {*words, *numeric, *row.get("arguments", ())}),
+        "code": row["code"],
+        "key": key,
+    }
 
 
 def _library_commit() -> str | None:

@@ -129,7 +129,9 @@ def test_a_browser_plays_what_is_written(tmp_path, height):
     write_video(tmp_path / "clip.mp4", frames, fps=10)
     (tmp_path / "index.html").write_text("<video muted src=clip.mp4 style=width:100%></video>")
     handler = functools.partial(SimpleHTTPRequestHandler, directory=tmp_path)
-    with opened(ThreadingHTTPServer(("127.0.0.1", 0), handler)) as page:
+    server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
+    server.address = f"http://127.0.0.1:{server.server_port}/"
+    with opened(server) as page:
         np.testing.assert_allclose(page.evaluate(SHOWN), colour, atol=9)
     np.testing.assert_allclose(
         next(iter(video.VideoReader(tmp_path / "clip.mp4")))[0, 0], colour, atol=4

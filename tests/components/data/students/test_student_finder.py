@@ -117,7 +117,7 @@ def test_a_learned_subject_that_has_a_twin_is_doubted(options):
     assert "unclear_subject" in notes(found)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_longer_recording_costs_the_teacher_no_more_frames(frames, options, monkeypatch):
     monkeypatch.setattr(student_module, "MAX_KEYFRAMES", 24)
     visible = frames[: HIDDEN.start]

@@ -8,6 +8,7 @@ import pytest
 
 import registry
 import zoo
+from components.data.media.recording import Recording
 from components.data.motion.windows import box_centers
 from components.data.store.reader import FrameStore
 from components.data.subjects.keyframes import Keyframe
@@ -31,6 +32,7 @@ from tests.components.data.subjects.test_tracked import (
 )
 from tests.support.tiny.handheld import BLUE, RED, prepare, write_frames
 from zoo.cli import main
+from zoo.inference.crops.cropping import Cropping
 from zoo.models.preprocess import Preprocess
 from zoo.rendering.subject_windows import SubjectWindows
 
@@ -254,7 +256,8 @@ def test_an_earlier_model_leaves_the_choice_alone_and_can_be_told_a_class():
 def test_a_drawing_takes_the_learned_subject_in_the_video_and_in_the_picture(tmp_path):
     clip = write_frames(tmp_path / "clip", scene(DOG, OWNER))
     subject = Preprocess(32, subject={"classes": ["person"]}).choose_subject(None)
-    windows = SubjectWindows(clip, 12.0, 1.5, finder="tracked", subject=subject)
+    cropping = Cropping({"type": "detectors/tracked"}, subject, None, 1.5, 32, 32, "cpu")
+    windows = SubjectWindows(Recording(clip), cropping)
     [picture] = scene((RED, 30, lambda t: 150), (BLUE, 16, lambda t: 40), length=1)
     assert box_centers(windows.window(0))[0] == pytest.approx(190, abs=6)
     assert box_centers(windows.find(picture).window)[0] == pytest.approx(40, abs=6)

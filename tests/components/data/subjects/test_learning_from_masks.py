@@ -10,6 +10,7 @@ import torch
 from PIL import Image
 
 import registry
+from components.data.media.recording import Recording
 from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
 from components.datasets.backgrounds import Backgrounds
@@ -29,6 +30,7 @@ from registry.roles import TRANSFORMS
 from registry.training.step import TrainModule
 from tests.support.tiny.handheld import RED, RedFinder, prepare, shot, write_frames
 from zoo.cli import main
+from zoo.inference.crops.cropping import Cropping
 from zoo.rendering.edit_pose import Editor
 from zoo.rendering.subject_windows import SubjectWindows
 
@@ -197,7 +199,9 @@ def test_code_that_does_not_know_of_masks_cannot_misplace_them(root):
 
 @pytest.mark.slow
 def test_only_a_frame_of_the_video_gets_its_background(clip, finder):
-    windows = SubjectWindows(clip, 20.0, 1.5, finder=finder)
+    windows = SubjectWindows(
+        Recording(clip), Cropping({"type": finder}, None, None, 1.5, 32, 32, "cpu")
+    )
     frame = shot(LENGTH, pan=PAN)[0][6]
     assert not (windows.find(frame).backdrop == RED).all(axis=-1).any()
     assert windows.find(frame[:, ::-1].copy()).backdrop is None

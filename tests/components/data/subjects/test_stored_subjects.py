@@ -10,6 +10,7 @@ import torch
 
 import registry
 import zoo
+from components.data.media.recording import Recording
 from components.data.store.contact_sheets import OUTLINE_COLOUR
 from components.data.store.reader import FrameStore
 from components.datasets.frames import Frames
@@ -31,6 +32,7 @@ from tests.support.tiny.handheld import (
     write_frames,
 )
 from zoo.cli import main
+from zoo.inference.crops.cropping import Cropping
 from zoo.rendering.subject_windows import SubjectWindows
 
 
@@ -190,7 +192,9 @@ def test_a_package_names_the_plugin_of_its_finder_but_no_local_path(monkeypatch,
 
 
 def test_animate_follows_a_finder_and_asks_it_about_the_picture(clip, finder):
-    windows = SubjectWindows(clip, 20.0, 1.5, finder=finder)
+    windows = SubjectWindows(
+        Recording(clip), Cropping({"type": finder}, None, None, 1.5, 32, 32, "cpu")
+    )
     picture = np.zeros((200, 300, 3), np.uint8)
     picture[100:120, 50:90] = RED
     assert windows.find(picture).window == (40, 80, 60, 60)
