@@ -439,6 +439,7 @@ def test_a_rescored_config_only_adds_metrics(name, original):
     assert cfg["evaluate"]["metrics"].items() > expected["evaluate"]["metrics"].items()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "stem", sweep(TRAINED, quick=QUICK.values(), slow=with_other_components(QUICK.values()))
 )

@@ -288,6 +288,7 @@ print(registry.__file__)
 """
 
 
+@pytest.mark.exhaustive
 def test_three_papers_work_as_a_plugin_beside_the_wheel(wheel, tmp_path):
     python = isolated_venv(tmp_path / "venv")
     plugin = shutil.copytree(ROOT / "examples/papers", tmp_path / "papers")

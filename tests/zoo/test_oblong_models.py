@@ -114,7 +114,7 @@ def shorten(cfg):
     return cfg
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("method", ["keypointgan", "factorized", "fomm", "forecast"])
 def test_each_method_trains_is_packaged_and_draws(method, tmp_path):
     cfg = shorten(registry.load_config(f"{method}_puppets", {"image_size": SIZE, "width": 4}))

@@ -108,7 +108,7 @@ def push(kind, folder):
     return zoo.push(KINDS[kind](folder), np.str_("alice/tiny"), private=np.False_)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("short_summaries")
 @pytest.mark.filterwarnings("ignore::zoo.KeypointZooWarning")  # of models that took one step
 @pytest.mark.parametrize(

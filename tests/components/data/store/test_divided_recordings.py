@@ -98,7 +98,7 @@ def test_changed_labels_are_stored_without_another_search(folder, is_old):
     assert not label(121.75)[0]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", ["importable", "unpicklable", "in_notebook"])
 def test_workers_give_the_same_set(folder, monkeypatch, kind):
     monkeypatch.setattr("components.data.store.recordings.NETWORK_BYTES", 1)
