@@ -283,7 +283,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
         database.execute("DELETE FROM about WHERE key = 'complete'")
     assert main(arguments) == 0
     write_video("grey.mp4", [np.full((64, 64, 3), 128, np.uint8)] * 9, 25)
-    with pytest.warns(UserWarning, match="Do not trust their landmarks. Add crop=True"):
+    with pytest.warns(UserWarning, match="Do not trust their landmarks"):  # they count as crops
         predict("wide", "grey.mp4")
 
 
