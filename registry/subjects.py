@@ -22,6 +22,7 @@ Box = tuple[float, float, float, float]
 PROMPT_FORMS = "X,Y or LEFT,TOP,WIDTH,HEIGHT in pixels, with @FRAME for another frame than 0"
 UNKNOWN = "object"  # the class of a subject that no detector has named
 GIVEN_MASKS = "given masks"  # the supervision of the user's own files
+NO_MASK = -1  # in all pixels of the training mask of a frame that has none
 
 
 @dataclass(frozen=True, slots=True)

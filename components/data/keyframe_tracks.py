@@ -12,16 +12,16 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.motion.cuts import are_photographs, sample_cuts
-from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, FrameId
-from components.data.motion.point_tracker import (
+from components.data.store.training_masks import has_training_masks
+from components.data.tracking.motion.cuts import are_photographs, sample_cuts
+from components.data.tracking.motion.keyframe_choice import MAX_KEYFRAME_STEP, FrameId
+from components.data.tracking.motion.point_tracker import (
     GRID_SIZE,
     Transition,
     link_frames,
     mask_to_grid,
 )
-from components.data.motion.track_discovery import discover_tracks
-from components.data.store.training_masks import has_training_masks
+from components.data.tracking.motion.track_discovery import discover_tracks
 from components.data.wrapped_frames import read_rgb
 from components.ops.stats.patch_features import MIN_FOREGROUND
 from components.ops.warp import warp

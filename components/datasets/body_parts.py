@@ -9,8 +9,8 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.figure_rendering.drawing import FAR, Placed
-from components.data.generated.noise import Rng
+from components.data.synthetic.figures.drawing import FAR, Placed
+from components.data.synthetic.noise import Rng
 from components.datasets.figures import Figures
 from components.ops.pixel_coordinates import from_pixel
 from components.rendering.bodies.anatomy import JOINTS, NUM_FOUND_JOINTS, PARTS, TRUNK

@@ -11,15 +11,15 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.figure_rendering.drawing import Placed
-from components.data.figure_rendering.motion_capture import list_pose_files, read_pose_files
-from components.data.figure_rendering.posing import forward_kinematics
-from components.data.figure_rendering.scenes import FigureFrame, Scene, Setting
-from components.data.figure_rendering.skeleton import LEFT, RIGHT, SHIPPED, Skeleton, read_skeleton
-from components.data.figure_rendering.up_axis import AXES
-from components.data.generated.arguments import check_choices, check_range
-from components.data.generated.clips import SPLITS, GeneratedClips
-from components.data.motion.background import lru_get
+from components.data.synthetic.arguments import check_choices, check_range
+from components.data.synthetic.clips import SPLITS, GeneratedClips
+from components.data.synthetic.figures.drawing import Placed
+from components.data.synthetic.figures.motion_capture import list_pose_files, read_pose_files
+from components.data.synthetic.figures.posing import forward_kinematics
+from components.data.synthetic.figures.scenes import FigureFrame, Scene, Setting
+from components.data.synthetic.figures.skeleton import LEFT, RIGHT, SHIPPED, Skeleton, read_skeleton
+from components.data.synthetic.figures.up_axis import AXES
+from components.data.tracking.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from components.visualization.text import title_strip
 from registry.conditions import only_with

@@ -12,8 +12,8 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.motion.background import lru_get
-from components.data.motion.optical_flow import (
+from components.data.tracking.motion.background import lru_get
+from components.data.tracking.motion.optical_flow import (
     FlowCache,
     cache_description,
     dis_flow,
@@ -151,7 +151,9 @@ class FlowPairs(MapStyleDataset):
     def _compute_flow(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
         if not callable(self._flow):
             return dis_flow(target, source)
-        from components.data.motion.array_flow import estimate_flow  # lazy: this imports torch
+        from components.data.tracking.motion.array_flow import (
+            estimate_flow,  # lazy: this imports torch
+        )
 
         return estimate_flow(self._flow, target, source)
 

@@ -17,15 +17,9 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.generated.arguments import check_choices
-from components.data.generated.clips import SPLITS, GeneratedClips
-from components.data.motion.background import (
-    Background,
-    camera_path,
-    estimate_clip_background,
-    lru_get,
-)
-from components.data.puppet_rendering import (
+from components.data.synthetic.arguments import check_choices
+from components.data.synthetic.clips import SPLITS, GeneratedClips
+from components.data.synthetic.puppets import (
     SKELETONS,
     convex_hull,
     paint_bone,
@@ -33,6 +27,12 @@ from components.data.puppet_rendering import (
     random_colour,
     to_fixed_point,
     with_mirrored_bones,
+)
+from components.data.tracking.motion.background import (
+    Background,
+    camera_path,
+    estimate_clip_background,
+    lru_get,
 )
 from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry.image_size import ImageSize, as_pair

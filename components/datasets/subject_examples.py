@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 
 from components.data.media.resize import DEFAULT_CROP_SCALE
-from components.data.students.examples import load_examples
-from components.data.students.views import Views
+from components.data.tracking.students.examples import load_examples
+from components.data.tracking.students.views import Views
 from registry.data.map_style import MapStyleDataset
 from registry.roles import DATASETS
 

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Any, cast
 import numpy as np
 
 from components.data.media.resize import fit_image
-from components.data.motion.keyframe_choice import FrameId
 from components.data.store.reader import FrameStore
+from components.data.store.student_examples import read_examples, select_sure, to_example
 from components.data.store.view_direction import (
     ANY_ROTATION_DEG,
     UPRIGHT_ROTATION_DEG,
     is_seen_from_above,
 )
-from components.data.students.stored_examples import read_examples, select_sure, to_example
-from components.data.students.views import Views
+from components.data.tracking.motion.keyframe_choice import FrameId
+from components.data.tracking.students.views import Views
 from registry.data.map_style import MapStyleDataset
 from registry.errors import ConfigError
 from registry.findings import Finding

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from components.data.subjects.footage import Footage
-from components.data.subjects.routing import route
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.routing import route
 from components.detectors.features import Features
 from components.detectors.motion import Motion
 from registry.protocols import SubjectFinder

@@ -10,7 +10,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor, nn
 
-from components.data.generated.face_drawing import draw_face
+from components.data.synthetic.face_drawing import draw_face
 from components.ops.grid import axis, plane
 from components.ops.image import windows
 from components.ops.warp import warp

@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from components.data.subjects.find import POINTING_HINT
-from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import Keyframe, read_keyframes
-from components.data.subjects.tracks import describe_tracks, jumps_often, link_masks
+from components.data.tracking.subjects.find import POINTING_HINT
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.keyframes import Keyframe, read_keyframes
+from components.data.tracking.subjects.tracks import describe_tracks, jumps_often, link_masks
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Mask, Prompt, Subjects
 
 if TYPE_CHECKING:
-    from components.data.subjects.outlines import Redraw
+    from components.data.tracking.subjects.outlines import Redraw
 
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
 NUM_PATCHES = 576  # of a whole frame
@@ -69,8 +69,8 @@ class Features:
     def find_outlined(self, footage: Footage, redraw: Redraw | None = None) -> Subjects:
         """Return what `find` does; `redraw` makes the outlines in place of GrabCut."""
         # these import torch, which a static camera does not need
-        from components.data.subjects.outlines import draw_outlines, snap_to_colours
-        from components.data.subjects.propagation import propagate_masks
+        from components.data.tracking.subjects.outlines import draw_outlines, snap_to_colours
+        from components.data.tracking.subjects.propagation import propagate_masks
 
         backbone = self._backbone
         keyframes = read_keyframes(footage, self.interval)
@@ -103,8 +103,8 @@ class Features:
         return [Mask(scores > 0, key.window) if scores.any() else None for scores, key in pairs]
 
     def _find_coarse(self, keyframes: Sequence[Keyframe], prompt: Prompt | None) -> Any:
-        from components.data.subjects.coarse_masks import find_coarse_masks
-        from components.data.subjects.patch_classifier import PatchClassifier
+        from components.data.tracking.subjects.coarse_masks import find_coarse_masks
+        from components.data.tracking.subjects.patch_classifier import PatchClassifier
 
         images = [keyframe.image for keyframe in keyframes]
         classifier = PatchClassifier(self._backbone, images, NUM_PATCHES, "looking for the subject")

@@ -12,9 +12,9 @@ import numpy as np
 from PIL import Image
 
 from components.data.media.frame_iterators import list_images
-from components.data.motion.crop_notes import format_frames
-from components.data.subjects.footage import Footage
-from components.data.subjects.tracks import describe_brief, describe_missing, link_masks
+from components.data.tracking.motion.crop_notes import format_frames
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.tracks import describe_brief, describe_missing, link_masks
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import GIVEN_MASKS, Mask, Subjects

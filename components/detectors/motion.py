@@ -13,11 +13,15 @@ from functools import partial
 import numpy as np
 
 from components.data.media.grayscale import squeeze_gray
-from components.data.motion.background import inpaint_foreground
-from components.data.motion.blobs import Blob, group_blobs, mask_blobs
-from components.data.motion.camera import MAX_STATIC_SHIFT, camera_compensated_blobs, camera_motion
-from components.data.motion.crop_boxes import track_boxes
-from components.data.motion.crop_notes import (
+from components.data.tracking.motion.background import inpaint_foreground
+from components.data.tracking.motion.blobs import Blob, group_blobs, mask_blobs
+from components.data.tracking.motion.camera import (
+    MAX_STATIC_SHIFT,
+    camera_compensated_blobs,
+    camera_motion,
+)
+from components.data.tracking.motion.crop_boxes import track_boxes
+from components.data.tracking.motion.crop_notes import (
     LABELS_HINT,
     MOVING_CAMERA_NOTE,
     NOTHING_MOVES,
@@ -25,15 +29,15 @@ from components.data.motion.crop_notes import (
     WHOLE_MASKS_HINT,
     describe_disturbances,
 )
-from components.data.motion.foreground import (
+from components.data.tracking.motion.foreground import (
     changed_fraction,
     downscale,
     estimate_background,
     isolate_subject,
     subtract_background,
 )
-from components.data.motion.intruders import remove_intruders
-from components.data.motion.subject_tracks import (
+from components.data.tracking.motion.intruders import remove_intruders
+from components.data.tracking.motion.subject_tracks import (
     MAX_PART_DISTANCE,
     Track,
     has_several_subjects,
@@ -41,9 +45,9 @@ from components.data.motion.subject_tracks import (
     subject_length,
     typical_size,
 )
-from components.data.motion.windows import boxes_around
-from components.data.subjects.find import describe_absence
-from components.data.subjects.footage import Footage
+from components.data.tracking.motion.windows import boxes_around
+from components.data.tracking.subjects.find import describe_absence
+from components.data.tracking.subjects.footage import Footage
 from registry.findings import Finding
 from registry.roles import DETECTORS
 from registry.subjects import Box, Mask, Subjects, SubjectTrack

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
-from components.data.subjects.footage import Footage
+from components.data.tracking.subjects.footage import Footage
 from components.detectors.features import DINOV2_SMALL, Features
 from registry.roles import DETECTORS
 from registry.subjects import Subjects
@@ -64,7 +64,7 @@ class Sam2:
 
     def _redraw(self, image: Array, scores: Array) -> Array:
         """Return the one of SAM 2's masks that agrees best with the outline by colours."""
-        from components.data.subjects.outlines import snap_to_colours  # this imports torch
+        from components.data.tracking.subjects.outlines import snap_to_colours  # this imports torch
 
         by_colours = snap_to_colours(image, scores)
         mask, agreement = self._segmenter.redraw(image, by_colours)

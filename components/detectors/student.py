@@ -14,16 +14,16 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from components.data.motion.crop_notes import format_frames
-from components.data.motion.keyframe_choice import sample_evenly, select_spans
-from components.data.students.stretches import drop_unsupported, find_unsure
-from components.data.subjects.find import STUDENT_FINDER
-from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import Keyframe, read_chosen
-from components.data.subjects.routing import route
-from components.data.subjects.shot_search import ShotSearch
-from components.data.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
-from components.data.subjects.tracks import describe_missing, link_masks
+from components.data.tracking.motion.crop_notes import format_frames
+from components.data.tracking.motion.keyframe_choice import sample_evenly, select_spans
+from components.data.tracking.students.stretches import drop_unsupported, find_unsure
+from components.data.tracking.subjects.find import STUDENT_FINDER
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.keyframes import Keyframe, read_chosen
+from components.data.tracking.subjects.routing import route
+from components.data.tracking.subjects.shot_search import ShotSearch
+from components.data.tracking.subjects.survey import NUM_CUE_FRAMES, NUM_FRAMES, Survey
+from components.data.tracking.subjects.tracks import describe_missing, link_masks
 from components.detectors.sam2 import SAM2_TINY
 from components.detectors.tracked import ANIMALS, DETR, Tracked, describe_choice, with_whole_crops
 from registry.findings import Finding
@@ -32,8 +32,8 @@ from registry.runtime.progress import track_progress, write_line
 from registry.subjects import UNKNOWN, Box, Candidate, Mask, Prompt, Subjects
 
 if TYPE_CHECKING:
-    from components.data.students.following import Observer
-    from components.data.students.lessons import Lessons
+    from components.data.tracking.students.following import Observer
+    from components.data.tracking.students.lessons import Lessons
 
 KEYFRAME_SECONDS = 0.27
 MAX_KEYFRAMES = 320  # among which the lessons are chosen
@@ -138,8 +138,8 @@ class Student:
         return Subjects(notes=[note])
 
     def _follow_with_student(self, footage: Footage, survey: Survey) -> Subjects:
-        from components.data.students.lessons import Lessons  # these import torch
-        from components.data.students.rounds import check_weights, teach_student
+        from components.data.tracking.students.lessons import Lessons  # these import torch
+        from components.data.tracking.students.rounds import check_weights, teach_student
 
         selection = footage.selection
         num_chosen = len(selection.prompts or selection.numbers or selection.labels)
@@ -237,7 +237,7 @@ def _check_student(
 
 
 def _find_in_all_frames(observer: Observer, footage: Footage, candidate: Candidate) -> Subjects:
-    from components.data.students.following import Follower
+    from components.data.tracking.students.following import Follower
 
     masks: list[Mask | None] = []
     presence = np.zeros(footage.num_frames)

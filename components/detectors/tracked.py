@@ -7,17 +7,22 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
-from components.data.motion.crop_notes import format_frames
-from components.data.motion.windows import MIN_FIT, box_centers, enclose_boxes, follow_boxes
-from components.data.subjects.choice_checks import describe_unclear_choice
-from components.data.subjects.find import BOX_HINT, POINTING_HINT, TRACKED_FINDER
-from components.data.subjects.following import measure_stability
-from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import Keyframe, read_keyframes
-from components.data.subjects.routing import route
-from components.data.subjects.shot_search import ShotSearch
-from components.data.subjects.survey import Survey
-from components.data.subjects.tracks import (
+from components.data.tracking.motion.crop_notes import format_frames
+from components.data.tracking.motion.windows import (
+    MIN_FIT,
+    box_centers,
+    enclose_boxes,
+    follow_boxes,
+)
+from components.data.tracking.subjects.choice_checks import describe_unclear_choice
+from components.data.tracking.subjects.find import BOX_HINT, POINTING_HINT, TRACKED_FINDER
+from components.data.tracking.subjects.following import measure_stability
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.keyframes import Keyframe, read_keyframes
+from components.data.tracking.subjects.routing import route
+from components.data.tracking.subjects.shot_search import ShotSearch
+from components.data.tracking.subjects.survey import Survey
+from components.data.tracking.subjects.tracks import (
     describe_brief,
     describe_pieces,
     describe_tracks,
@@ -137,7 +142,7 @@ class Tracked:
 
 
 def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Footage) -> Subjects:
-    from components.data.subjects.propagation import propagate_masks  # this imports torch
+    from components.data.tracking.subjects.propagation import propagate_masks  # this imports torch
 
     tracks: list[SubjectTrack] = []
     doubt = ""

@@ -12,9 +12,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.motion.articulation import find_limbs
-from components.data.motion.point_tracker import Transition, link_frames
 from components.data.store.training_masks import has_training_masks
+from components.data.tracking.motion.articulation import find_limbs
+from components.data.tracking.motion.point_tracker import Transition, link_frames
 from components.data.wrapped_frames import read_rgb
 from components.diagnostics.exchanges import Exchange, choose_span, find_exchanges
 from components.diagnostics.landmarks import Foreground, measure_landmarks

@@ -7,7 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from components.data.subjects.find import POINTING_HINT, PREPARE_AGAIN_HINT
+from components.data.tracking.subjects.find import POINTING_HINT, PREPARE_AGAIN_HINT
 from components.diagnostics.landmarks import measure_landmarks
 from components.diagnostics.moving_camera import PREPARE_HINT, moves_without_masks
 from components.diagnostics.pose_scores import FramePairs, PoseScores

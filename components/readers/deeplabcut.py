@@ -17,7 +17,7 @@ from components.data.formats.stand_ins import hide_stand_ins
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.moved_files import locate_files
-from components.data.subjects.find import MOTION_FINDER
+from components.data.tracking.subjects.find import MOTION_FINDER
 from components.readers.video import Video
 from registry.conditions import only_with
 from registry.errors import ConfigError

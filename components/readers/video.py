@@ -28,7 +28,6 @@ from components.data.media.recording import Recording
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import DEFAULT_FPS
-from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
 from components.data.sources.find_clips import (
     RecordedClip,
     describe_frames,
@@ -41,7 +40,8 @@ from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxe
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
 from components.data.store.recordings import Outcome, Recordings
-from components.data.subjects.find import (
+from components.data.tracking.motion.frame_cache import CachedVideoFrames, FrameCache
+from components.data.tracking.subjects.find import (
     FILE_FINDER,
     MOTION_FINDER,
     STUDENT_FINDER,
@@ -50,9 +50,9 @@ from components.data.subjects.find import (
     find_subjects,
     finder_name,
 )
-from components.data.subjects.footage import Footage
-from components.data.subjects.in_regions import find_in_region
-from components.data.subjects.selection import Selection, divide_selection
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.in_regions import find_in_region
+from components.data.tracking.subjects.selection import Selection, divide_selection
 from registry.conditions import only_with
 from registry.errors import OptionError
 from registry.findings import with_origin

@@ -15,7 +15,7 @@ from components.baselines import (
     background_difference,
     describe_blob,
 )
-from components.data.motion.point_tracking import track_or_hold
+from components.data.tracking.motion.point_tracking import track_or_hold
 from components.ops.stats.ridge import PENALTIES, fit_by_visibility, ridge
 from registry.contract import Batch
 

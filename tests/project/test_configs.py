@@ -17,9 +17,9 @@ import torch
 from PIL import Image
 
 import zoo
-from components.data.figure_rendering.skeleton import read_skeleton
 from components.data.sources.native_datasets import SPLITS
 from components.data.store.writer import prepare
+from components.data.synthetic.figures.skeleton import read_skeleton
 from components.readers.video import Video
 from registry import load_config
 from registry.build import build, build_model, check_arguments, resolve, without_pretrained

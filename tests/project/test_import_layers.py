@@ -92,17 +92,14 @@ ROWS = {
         "media",
         "binary",
         "formats",
-        "motion",
-        "subjects",
+        "tracking",
         "sources",
         "store",
-        "students",
         "poses",
-        "generated",
-        "rodents",
-        "figure_rendering",
+        "synthetic",
         "",
     ],
+    "components/data/tracking": ["", "motion", "subjects", "students"],
     "zoo": [
         *("", "package", "catalog", "hub", "models", "convert", "results"),
         *("inference", "rendering", "evaluation", "reports", "training", "distillation"),
@@ -170,7 +167,7 @@ def test_one_file_samples_images():
     assert files_that(lambda tree: samplers & set(names(tree))) == {
         "registry/runtime/device.py",  # only tries the operator on MPS, and cannot import `warp`
         "components/ops/warp.py",
-        "components/data/motion/moving_background.py",  # datasets run without torch
+        "components/data/tracking/motion/moving_background.py",  # datasets run without torch
     }
 
 

@@ -32,7 +32,7 @@ from registry.io import checkpoint
 from registry.training.engine.mmengine_runner import wrap_distributed
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate
-from tests.components.data.subjects.test_tracked import install_stand_ins
+from tests.components.data.tracking.subjects.test_tracked import install_stand_ins
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.cases import sweep
 from tests.support.paths import ROOT

@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 import zoo
-from components.data.motion.precompute_flow import prepare_flow
-from components.data.subjects.find import PREPARE_AGAIN_HINT
+from components.data.tracking.motion.precompute_flow import prepare_flow
+from components.data.tracking.subjects.find import PREPARE_AGAIN_HINT
 from registry import ConfigError, Finding
 from registry.evaluation.results_table import store_notes
 from registry.findings import collect_findings, warn, with_origin

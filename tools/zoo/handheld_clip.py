@@ -8,10 +8,10 @@ import cv2
 import numpy as np
 from preview_clips import LIGHT, PERIOD, SUPERSAMPLING
 
-from components.data.figure_rendering.drawing import Placed, rasterize, shade
-from components.data.figure_rendering.posing import forward_kinematics
-from components.data.figure_rendering.skeleton import Skeleton, read_skeleton
-from components.data.figure_rendering.surfaces import random_figure
+from components.data.synthetic.figures.drawing import Placed, rasterize, shade
+from components.data.synthetic.figures.posing import forward_kinematics
+from components.data.synthetic.figures.skeleton import Skeleton, read_skeleton
+from components.data.synthetic.figures.surfaces import random_figure
 from registry.type_aliases import Array
 
 WIDTH, HEIGHT = 432, 324  # of a frame

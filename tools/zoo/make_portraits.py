@@ -14,8 +14,8 @@ from PIL import Image
 from talking_face import iter_talking_face
 
 import zoo
-from components.data.generated.face_drawing import draw_face
 from components.data.media.own_results import png_metadata
+from components.data.synthetic.face_drawing import draw_face
 from components.visualization.images import to_uint8
 from registry import load_config
 from registry.build import build_model

@@ -23,8 +23,8 @@ import yaml
 from recordings import Array, read_labels
 
 import zoo
-from components.data.figure_rendering.skeleton import SHIPPED
 from components.data.media.video import VideoReader
+from components.data.synthetic.figures.skeleton import SHIPPED
 from components.datasets.figures import Figures
 
 THRESHOLD = 0.2  # of the torso

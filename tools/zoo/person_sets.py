@@ -13,11 +13,11 @@ from generated_sets import Subject
 from recordings import Array
 
 import zoo
-from components.data.figure_rendering.scenes import FigureFrame, random_backdrop
-from components.data.figure_rendering.skeleton import read_skeleton
-from components.data.generated.noise import smooth_noise
 from components.data.media.resize import fit_image, resize_by_halving
 from components.data.media.video import VideoReader
+from components.data.synthetic.figures.scenes import FigureFrame, random_backdrop
+from components.data.synthetic.figures.skeleton import read_skeleton
+from components.data.synthetic.noise import smooth_noise
 from components.datasets.figures import Figures
 from registry.data.loader import evenly_spaced
 

@@ -11,10 +11,10 @@ from dataclasses import replace
 import cv2
 import numpy as np
 
-from components.data.figure_rendering.drawing import Light, Placed, rasterize, shade
-from components.data.figure_rendering.posing import forward_kinematics
-from components.data.figure_rendering.skeleton import Skeleton, read_skeleton
-from components.data.figure_rendering.surfaces import random_figure
+from components.data.synthetic.figures.drawing import Light, Placed, rasterize, shade
+from components.data.synthetic.figures.posing import forward_kinematics
+from components.data.synthetic.figures.skeleton import Skeleton, read_skeleton
+from components.data.synthetic.figures.surfaces import random_figure
 from registry.type_aliases import Array
 
 PERIOD = 24  # frames, so that a clip of this length loops

@@ -22,17 +22,17 @@ from rodent_sets import (
     Example,
 )
 
-from components.data.generated.cameras import random_camera, record
-from components.data.generated.noise import Rng, log_uniform, random_direction, smooth_noise
 from components.data.media.frame import Frame
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
 from components.data.media.video import VideoReader
-from components.data.rodents import apparatus
-from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
-from components.data.rodents.body import EAR_POINT_AHEAD, KEYPOINT_NAMES
-from components.data.rodents.drawing import paste
-from components.data.rodents.scenes import CROP_JITTER, IMPLANT_SHARE
+from components.data.synthetic.cameras import random_camera, record
+from components.data.synthetic.noise import Rng, log_uniform, random_direction, smooth_noise
+from components.data.synthetic.rodents import apparatus
+from components.data.synthetic.rodents.arenas import FLOORS, draw_arena, random_arena
+from components.data.synthetic.rodents.body import EAR_POINT_AHEAD, KEYPOINT_NAMES
+from components.data.synthetic.rodents.drawing import paste
+from components.data.synthetic.rodents.scenes import CROP_JITTER, IMPLANT_SHARE
 from registry.data.loader import evenly_spaced
 from zoo.distillation.self_labels import SelfLabeller
 

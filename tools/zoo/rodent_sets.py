@@ -11,8 +11,8 @@ import generated_sets
 import numpy as np
 from recordings import Array
 
-from components.data.rodents.body import EDGES, KEYPOINT_NAMES
-from components.data.rodents.scenes import Scene
+from components.data.synthetic.rodents.body import EDGES, KEYPOINT_NAMES
+from components.data.synthetic.rodents.scenes import Scene
 
 SUBJECT = generated_sets.Subject("rodents", KEYPOINT_NAMES, EDGES, ((1, 2),))
 TRUNK = KEYPOINT_NAMES.index("trunk")

@@ -8,7 +8,7 @@ from functools import cache
 
 import cv2
 
-from components.data.generated.face_drawing import draw_face
+from components.data.synthetic.face_drawing import draw_face
 from registry.type_aliases import Array
 
 

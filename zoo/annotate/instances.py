@@ -7,8 +7,8 @@ from itertools import pairwise
 
 import numpy as np
 
-from components.data.motion.point_tracking import track_or_hold, track_points
 from components.data.store.reader import FrameStore
+from components.data.tracking.motion.point_tracking import track_or_hold, track_points
 from registry.assignment import match
 from registry.type_aliases import Array
 from zoo.training.labels.label_table import FrameId, labelled_instances

@@ -188,7 +188,7 @@ def _explain_memory() -> Iterator[None]:
 def _prepare_flow(
     paths: Sequence[str], data: str | None = None, cfg_options: Sequence[str] = (), **options: Any
 ) -> CommandResult:
-    from components.data.motion.precompute_flow import prepare_flow
+    from components.data.tracking.motion.precompute_flow import prepare_flow
     from registry.config.loader import load_config
     from registry.config.options import parse_options
     from registry.wording import format_count
@@ -212,7 +212,7 @@ def _prepare_dataset(
     subject: str | None = None,
     **arguments: Any,
 ) -> CommandResult:
-    from components.data.subjects.selection import SEPARATOR, parse_selection
+    from components.data.tracking.subjects.selection import SEPARATOR, parse_selection
     from registry.config.options import parse_options
     from registry.runtime.workers import count_granted_cores
     from registry.subjects import PROMPT_FORMS

@@ -14,8 +14,8 @@ from components.data.media.recording import Recording
 from components.data.sources.find_clips import find_clips
 from components.data.store.database import STORE_FILE
 from components.data.store.reader import FrameStore, is_prepared
-from components.data.subjects.find import LABEL_FREE_FINDER
-from components.data.subjects.selection import SubjectLike, format_selection
+from components.data.tracking.subjects.find import LABEL_FREE_FINDER
+from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.config.loader import load_config
 from registry.config.options import parse_options

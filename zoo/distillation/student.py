@@ -9,12 +9,12 @@ from typing import Any
 from components.data.media.files import is_video
 from components.data.media.images import read_frame
 from components.data.media.video import VideoReader
-from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.reader import FrameStore, is_prepared
 from components.data.store.view_direction import ANY_ROTATION_DEG
-from components.data.students.rounds import TRAINED_PARTS
-from components.data.subjects.find import STUDENT_FINDER, TRACKED_FINDER
-from components.data.subjects.selection import add_learned
+from components.data.tracking.motion.cuts import are_photographs, sample_cuts
+from components.data.tracking.students.rounds import TRAINED_PARTS
+from components.data.tracking.subjects.find import STUDENT_FINDER, TRACKED_FINDER
+from components.data.tracking.subjects.selection import add_learned
 from registry.config.loader import load_config
 from registry.runtime.modules import eval_mode
 from zoo.distillation.teacher_points import write_teacher_points

@@ -13,12 +13,12 @@ from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
 from components.data.media.frame import Frame
 from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
-from components.data.motion.keyframe_choice import FrameId, select_spans
-from components.data.motion.windows import box_centers, mask_box, window_around
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore
-from components.data.students.following import Observer
-from components.data.students.stored_examples import iter_originals, select_sure
+from components.data.store.student_examples import iter_originals, select_sure
+from components.data.tracking.motion.keyframe_choice import FrameId, select_spans
+from components.data.tracking.motion.windows import box_centers, mask_box, window_around
+from components.data.tracking.students.following import Observer
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.image_size import as_pair

@@ -14,7 +14,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.motion.background import lru_get
+from components.data.tracking.motion.background import lru_get
 from components.visualization.images import to_uint8
 from registry.contract import Landmarks
 from registry.errors import ConfigError

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from components.data.students.rounds import TRAINED_PARTS as STUDENT_PARTS
+from components.data.tracking.students.rounds import TRAINED_PARTS as STUDENT_PARTS
 from registry.build import build, without_pretrained
 from registry.config.files import read_config, unused_variables
 from registry.config.init_from import split_reference

@@ -9,8 +9,8 @@ from typing import Any
 import numpy as np
 
 from components.data.media.recording import Recording
-from components.data.motion.crop_notes import format_frames
-from components.data.students.stretches import find_unsure
+from components.data.tracking.motion.crop_notes import format_frames
+from components.data.tracking.students.stretches import find_unsure
 from components.ops.confidence import MIN_SCORE
 from components.rendering.portrait.face_finding import OTHER_FACES
 from registry.contract import Landmarks, Outputs, need

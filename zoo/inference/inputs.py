@@ -19,7 +19,7 @@ from components.data.media.skipped_files import describe_skipped, report_skipped
 from components.data.media.transparency import warn_of_video_alpha
 from components.data.sources.find_clips import find_clips
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
-from components.data.subjects.selection import parse_selection
+from components.data.tracking.subjects.selection import parse_selection
 from registry.findings import Finding
 from registry.framing import has_same_geometry, summarize
 from registry.io.folders import LeftOut

@@ -11,7 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.media.frame import Frame
-from components.data.motion.windows import draw_mask
+from components.data.tracking.motion.windows import draw_mask
 from registry.advice import public_function
 from registry.instances import Detections
 from registry.runtime.modules import eval_mode

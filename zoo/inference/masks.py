@@ -16,7 +16,7 @@ from components.data.media.files import recording_name
 from components.data.media.grayscale import expand_gray
 from components.data.media.recording import Recording
 from components.data.media.resize import fit_image
-from components.data.motion.windows import MIN_SIDE, window_around
+from components.data.tracking.motion.windows import MIN_SIDE, window_around
 from components.rendering.animation import Rendering
 from components.rendering.methods import find_layer_names, finds_subject
 from registry.contract import need

@@ -17,7 +17,7 @@ from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, 
 from components.data.media.files import check_exists, recording_name
 from components.data.media.own_results import CORRECTIONS_SUFFIX
 from components.data.media.recording import Recording
-from components.data.subjects.selection import SubjectLike
+from components.data.tracking.subjects.selection import SubjectLike
 from registry.advice import public_function
 from registry.findings import Finding
 from registry.io.folders import LeftOut

@@ -22,8 +22,8 @@ from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.part import to_part
 from components.data.media.recording import Recording
-from components.data.students.following import Observer
-from components.data.subjects.selection import SubjectLike, format_selection
+from components.data.tracking.students.following import Observer
+from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.build import build
 from registry.contract import need
 from registry.errors import ConfigError

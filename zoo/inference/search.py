@@ -13,7 +13,7 @@ import numpy as np
 from components.data.formats.regions import Region
 from components.data.media.frame import Frame
 from components.data.media.recording import Recording
-from components.data.motion.cuts import CutDetector
+from components.data.tracking.motion.cuts import CutDetector
 from registry.findings import Finding
 from registry.runtime.progress import write_line
 from registry.runtime.threads import is_thread_safe

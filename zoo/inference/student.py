@@ -10,8 +10,8 @@ import numpy as np
 
 from components.data.media.frame import Frame
 from components.data.media.resize import fit_affine, to_normalized, to_pixels
-from components.data.motion.windows import mask_box
-from components.data.students.following import (
+from components.data.tracking.motion.windows import mask_box
+from components.data.tracking.students.following import (
     MAX_SEARCH_INTERVAL,
     Follower,
     History,

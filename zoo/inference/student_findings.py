@@ -9,8 +9,8 @@ from typing import Any
 import numpy as np
 
 from components.data.media.recording import Recording
-from components.data.motion.crop_notes import format_frames
-from components.data.students.stretches import SURE_PRESENCE, find_unsure
+from components.data.tracking.motion.crop_notes import format_frames
+from components.data.tracking.students.stretches import SURE_PRESENCE, find_unsure
 from registry.findings import Finding
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import write_line

@@ -19,7 +19,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.image_stack import RANGE_TOLERANCE
 from components.data.media.resize import Crop, check_crop, fit_image, source_window, to_pixels
 from components.data.media.transparency import Colour, blend, read_on, to_rgba
-from components.data.subjects.selection import add_learned, names_class
+from components.data.tracking.subjects.selection import add_learned, names_class
 from registry.contract import summarize_fields
 from registry.findings import Finding
 from registry.framing import CROP_SIZE_KEY, GEOMETRY_KEYS, SUBJECT_KEY, Framing, summarize

@@ -20,7 +20,7 @@ from torch.nn.functional import interpolate
 
 from components.data.media.resize import Crop, check_crop
 from components.data.media.transparency import Colour
-from components.data.motion.windows import window_around
+from components.data.tracking.motion.windows import window_around
 from components.rendering.methods import finds_subject
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, has_field, need

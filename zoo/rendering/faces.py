@@ -12,7 +12,7 @@ from torch import Tensor
 
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop
-from components.data.motion.windows import window_around
+from components.data.tracking.motion.windows import window_around
 from components.pipelines.portrait import Portrait
 from components.rendering.portrait.clip_survey import Clip, Reference, choose_reference, survey_clip
 from components.rendering.portrait.face_finding import NO_FACE, Box

@@ -13,17 +13,22 @@ import numpy as np
 
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
-from components.data.motion.moving_background import DISTANCES, MovingBackground, View, widen_mask
-from components.data.motion.windows import box_centers, draw_mask, window_around
-from components.data.subjects.find import (
+from components.data.tracking.motion.moving_background import (
+    DISTANCES,
+    MovingBackground,
+    View,
+    widen_mask,
+)
+from components.data.tracking.motion.windows import box_centers, draw_mask, window_around
+from components.data.tracking.subjects.find import (
     LABEL_FREE_FINDER,
     check_classes,
     find_subjects,
     finder_config,
     locate_subject,
 )
-from components.data.subjects.footage import Footage
-from components.data.subjects.keyframes import shrink
+from components.data.tracking.subjects.footage import Footage
+from components.data.tracking.subjects.keyframes import shrink
 from registry.build import build
 from registry.findings import with_origin
 from registry.image_size import ImageSize

@@ -18,7 +18,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from components.data.motion.windows import move_window
+from components.data.tracking.motion.windows import move_window
 from registry.type_aliases import Array
 from zoo.results.png_folder import write_png_folder
 

@@ -16,8 +16,8 @@ from components.data.store import writer
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore
 from components.data.store.recordings import use_named_device
-from components.data.subjects.find import FILE_FINDER, PREPARE_AGAIN_HINT, finder_config
-from components.data.subjects.selection import SubjectLike, format_selection
+from components.data.tracking.subjects.find import FILE_FINDER, PREPARE_AGAIN_HINT, finder_config
+from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.build import build
 from registry.errors import ConfigError

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 import numpy as np
 
-from components.data.motion.background import NOISE_LEVEL, masked_median_image
+from components.data.tracking.motion.background import NOISE_LEVEL, masked_median_image
 from registry.protocols import InstanceDetector
 from registry.type_aliases import Array
 

@@ -16,8 +16,8 @@ from typing import Any
 
 import numpy as np
 
-from components.data.figure_rendering.skeleton import read_skeleton
 from components.data.media.image_spool import MAX_MEMORY_BYTES
+from components.data.synthetic.figures.skeleton import read_skeleton
 from components.ops.stats.ridge import MAX_FIT_FRAMES
 from registry.build import build, resolve
 from registry.composition.inferences import get_inferences

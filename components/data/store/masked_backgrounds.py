@@ -8,11 +8,12 @@ from typing import Any
 
 import numpy as np
 
-from components.data.motion.background import lru_get
-from components.data.motion.moving_background import MovingBackground, View, widen_mask
-from components.data.motion.windows import inside_frame, step_between_windows
-from components.data.store.training_masks import NO_MASK, TrainingMasks
+from components.data.store.training_masks import TrainingMasks
+from components.data.tracking.motion.background import lru_get
+from components.data.tracking.motion.moving_background import MovingBackground, View, widen_mask
+from components.data.tracking.motion.windows import inside_frame, step_between_windows
 from registry.image_size import as_pair
+from registry.subjects import NO_MASK
 from registry.type_aliases import Array
 
 MAX_CACHE_BYTES = 256 * 2**20

@@ -31,7 +31,6 @@ from components.data.media.resize import (
 )
 from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
-from components.data.motion.background import Background
 from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
@@ -46,7 +45,13 @@ from components.data.store.database import (
     prepare_hint,
 )
 from components.data.store.subject_tables import decode_mask
-from components.data.subjects.find import FILE_FINDER, MOTION_FINDER, STUDENT_FINDER, TRACKED_FINDER
+from components.data.tracking.motion.background import Background
+from components.data.tracking.subjects.find import (
+    FILE_FINDER,
+    MOTION_FINDER,
+    STUDENT_FINDER,
+    TRACKED_FINDER,
+)
 from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
 from registry.migrations.sets import UNNAMED_FINDER, UNRECORDED_SUPERVISION, migrate_about

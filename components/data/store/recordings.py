@@ -14,7 +14,7 @@ from functools import cache, partial
 from typing import Any
 
 from components.data.store.encode import EncodedClip
-from components.data.subjects.network_use import ANNOUNCING_FINDERS, until_network
+from components.data.tracking.subjects.network_use import ANNOUNCING_FINDERS, until_network
 from registry.findings import Finding, collect_findings, format_line
 from registry.raw import RawClip
 from registry.runtime.progress import write_line

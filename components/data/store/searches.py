@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from components.data.store.encode import encode_points
-from components.data.subjects.find import describe_camera
+from components.data.tracking.subjects.find import describe_camera
 from registry.findings import Finding, with_origin
 from registry.raw import RawClip
 from registry.subjects import Camera

@@ -9,9 +9,9 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from registry.image_size import as_pair
+from registry.subjects import NO_MASK
 from registry.type_aliases import Array
 
-NO_MASK = -1  # in all pixels of a frame that has none
 MAX_CACHE_BYTES = 128 * 2**20
 
 

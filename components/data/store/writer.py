@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.store.database import (
     FORMAT_VERSION,
     OPTIONAL_TABLES,
@@ -40,7 +39,8 @@ from components.data.store.recordings import (
 from components.data.store.repeat import Comparison
 from components.data.store.searches import record_search
 from components.data.store.subject_tables import read_crops, read_finders
-from components.data.subjects.find import STUDENT_FINDER
+from components.data.tracking.motion.frame_cache import CachedVideoFrames
+from components.data.tracking.subjects.find import STUDENT_FINDER
 from registry.errors import ConfigError, RunError
 from registry.framing import FIT_MODES
 from registry.io.atomic import translate_disk_errors

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor
 
-from components.data.generated.face_drawing import FACE_POINTS
+from components.data.synthetic.face_drawing import FACE_POINTS
 from components.ops.image import windows
 from components.ops.image.rescale import shrink
 from components.ops.warp import warp

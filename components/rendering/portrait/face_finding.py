@@ -14,7 +14,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.data.generated.face_drawing import FACE_POINTS
+from components.data.synthetic.face_drawing import FACE_POINTS
 from components.ops.grid import at_least_float32, plane
 from components.ops.image import windows
 from registry.contract import Landmarks, as_encoding, need

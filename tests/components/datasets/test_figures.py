@@ -5,9 +5,9 @@ import pytest
 import yaml
 from scipy.spatial.transform import Rotation
 
-from components.data.figure_rendering.motion_capture import read_poses
-from components.data.figure_rendering.posing import forward_kinematics, random_pose
-from components.data.figure_rendering.skeleton import read_skeleton
+from components.data.synthetic.figures.motion_capture import read_poses
+from components.data.synthetic.figures.posing import forward_kinematics, random_pose
+from components.data.synthetic.figures.skeleton import read_skeleton
 from components.datasets.figures import Figures
 from components.readers.lsp import LSP
 from registry.errors import ConfigError
@@ -177,9 +177,9 @@ def test_visible_keypoints_are_on_their_own_figure_and_others_are_labelled_on_re
 
 @pytest.mark.slow
 def test_a_thing_in_front_hides_a_keypoint(monkeypatch):
-    monkeypatch.setattr("components.data.figure_rendering.scenes.THING_SHARE", 1)
+    monkeypatch.setattr("components.data.synthetic.figures.scenes.THING_SHARE", 1)
     monkeypatch.setattr(
-        "components.data.figure_rendering.scenes.draw_thing", lambda image, *_: image[..., 0] > -1
+        "components.data.synthetic.figures.scenes.draw_thing", lambda image, *_: image[..., 0] > -1
     )
     frame = Figures(image_size=128, figures=(1, 1)).render(0)
     assert not frame.identities.any()

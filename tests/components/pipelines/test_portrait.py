@@ -8,8 +8,8 @@ from scipy.ndimage import gaussian_filter
 
 import zoo
 from components.compositors.inpaint import Inpaint
-from components.data.generated.face_drawing import FACE_POINTS, draw_face
 from components.data.media.video import VideoReader
+from components.data.synthetic.face_drawing import FACE_POINTS, draw_face
 from components.motions.dis_flow import DisFlow
 from components.ops.image import windows
 from components.pipelines.portrait import Portrait

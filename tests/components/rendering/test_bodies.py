@@ -7,8 +7,8 @@ import pytest
 import torch
 from torch.nn import functional as F
 
-from components.data.figure_rendering.drawing import FAR
-from components.data.figure_rendering.skeleton import read_skeleton
+from components.data.synthetic.figures.drawing import FAR
+from components.data.synthetic.figures.skeleton import read_skeleton
 from components.datasets.body_parts import BodyParts as PartsOfFigures
 from components.datasets.body_parts import draw_part_depths
 from components.datasets.figures import Figures

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from components.data.figure_rendering.skeleton import read_skeleton
+from components.data.synthetic.figures.skeleton import read_skeleton
 from components.rendering.bodies.anatomy import JOINTS
 
 TINY_FEATURES = 128  # of two layers of test_vit

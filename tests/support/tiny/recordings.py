@@ -5,8 +5,8 @@ import contextlib
 import cv2
 import numpy as np
 
-from components.data.subjects.find import find_subjects
-from components.data.subjects.footage import Footage
+from components.data.tracking.subjects.find import find_subjects
+from components.data.tracking.subjects.footage import Footage
 from components.detectors.motion import Motion
 
 WIDTH, HEIGHT = 240, 180

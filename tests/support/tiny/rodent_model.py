@@ -1,8 +1,8 @@
 """The networks of the bundled model of rodents, as the small models that ``fit`` makes."""
 
 import zoo
-from components.data.rodents.body import KEYPOINT_NAMES
-from components.data.rodents.scenes import Scene
+from components.data.synthetic.rodents.body import KEYPOINT_NAMES
+from components.data.synthetic.rodents.scenes import Scene
 from registry.thresholds import PredictThresholds
 
 

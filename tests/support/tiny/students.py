@@ -10,7 +10,7 @@ from torch import nn
 import zoo
 from components.bottlenecks.peak import Peak
 from components.data.media.video_writer import write_video
-from components.data.students.examples import make_example, save_examples
+from components.data.tracking.students.examples import make_example, save_examples
 from components.pipelines.student import MASK_UPSAMPLING, Student
 from registry.contract import Encoding
 from tests.support.tiny.handheld import BLUE, RED

@@ -13,8 +13,8 @@ import pytest
 import zoo
 from components.data.formats.regions import read_regions
 from components.data.media.video_writer import write_video
-from components.data.rodents.body import KEYPOINT_NAMES
-from components.data.rodents.scenes import Scene
+from components.data.synthetic.rodents.body import KEYPOINT_NAMES
+from components.data.synthetic.rodents.scenes import Scene
 from tests.support.browser import opened
 from tests.support.paths import ROOT
 from zoo.annotate.regions import PAGE, RegionSession

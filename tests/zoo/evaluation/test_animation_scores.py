@@ -9,7 +9,7 @@ import torch
 
 import registry
 import zoo
-from components.data.rodents.scenes import Scene
+from components.data.synthetic.rodents.scenes import Scene
 from registry.contract import Batch, Outputs
 from registry.errors import ConfigError
 from tests.support.paths import ROOT

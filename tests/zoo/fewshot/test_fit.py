@@ -12,8 +12,8 @@ import zoo
 from components.data.formats.detect_format import read_labels
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
-from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import FrameStore
+from components.data.tracking.motion.point_tracking import track_forward_backward
 from components.losses.annotated import Annotated
 from components.ops.stats.calibration import TOLERANCE
 from registry.build import build, build_model

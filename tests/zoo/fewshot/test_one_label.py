@@ -11,9 +11,9 @@ from torch.nn import functional as F
 
 import zoo
 from components.data.formats.detect_format import read_labels
-from components.data.motion.keyframe_choice import select_around
-from components.data.motion.point_tracker import GRID_SIZE, Transition, estimate_transition
 from components.data.store.reader import FrameStore
+from components.data.tracking.motion.keyframe_choice import select_around
+from components.data.tracking.motion.point_tracker import GRID_SIZE, Transition, estimate_transition
 from components.ops.grid import plane
 from registry.errors import ConfigError
 from registry.runtime.precision import PrecisionPlan

@@ -144,7 +144,7 @@ def test_a_model_of_crops_gives_an_empty_arena_no_points(of_crops, capsys):
 @pytest.mark.parametrize("name", ["photo.png", None])
 def test_a_single_picture_is_cropped(package, model, monkeypatch, name):
     found = Subjects(tracks=[SubjectTrack(start=0, boxes=np.array([[108.0, 18, 24, 12]]))])
-    monkeypatch.setattr("components.data.subjects.find._ask", lambda *_: found)
+    monkeypatch.setattr("components.data.tracking.subjects.find._ask", lambda *_: found)
     [photo] = walk([120])
     if name:
         cv2.imwrite(name, photo)

@@ -11,7 +11,7 @@ from PIL import Image
 import zoo
 from components.bottlenecks.peak import Peak
 from components.data.media.recording import Recording
-from components.data.students.following import Observer
+from components.data.tracking.students.following import Observer
 from components.pipelines.student import Student
 from registry.findings import collect_findings
 from tests.support.tiny.students import (

@@ -13,8 +13,8 @@ from torch.nn import functional as F
 
 import registry
 import zoo
-from components.data.generated.face_drawing import FACE_POINTS, draw_face
 from components.data.media.video import VideoReader
+from components.data.synthetic.face_drawing import FACE_POINTS, draw_face
 from components.rendering.portrait.head_warping import inner_box
 from registry.contract import Landmarks
 from zoo.catalog.entry import Entry

@@ -15,8 +15,8 @@ import torch
 from torch import nn
 
 from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
-from components.data.motion.windows import detection_window
 from components.data.store.reader import FrameStore
+from components.data.tracking.motion.windows import detection_window
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress

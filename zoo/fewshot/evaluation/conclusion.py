@@ -9,8 +9,8 @@ import numpy as np
 import torch
 
 from components.data.store.reader import FrameStore
+from components.data.store.student_examples import select_sure
 from components.data.store.training_masks import has_training_masks
-from components.data.students.stored_examples import select_sure
 from components.diagnostics.exchanges import choose_span, find_exchanges
 from components.ops.stats.calibration import TYPICAL, calibrated_logits
 from registry.config.loader import load_config

@@ -17,10 +17,13 @@ from torch.nn import functional as F
 
 from components.data.formats.labels import Labels
 from components.data.media.resize import fit_image
-from components.data.motion.crossings import pass_crossings
-from components.data.motion.keyframe_choice import MAX_KEYFRAME_STEP, select_around
-from components.data.motion.partner_limbs import find_twins
-from components.data.motion.point_tracker import (
+from components.data.store.reader import FrameStore
+from components.data.store.training_masks import has_training_masks
+from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
+from components.data.tracking.motion.crossings import pass_crossings
+from components.data.tracking.motion.keyframe_choice import MAX_KEYFRAME_STEP, select_around
+from components.data.tracking.motion.partner_limbs import find_twins
+from components.data.tracking.motion.point_tracker import (
     FLOW_SIZE,
     GRID_SIZE,
     HEATMAP_DEVIATION,
@@ -31,9 +34,6 @@ from components.data.motion.point_tracker import (
     estimate_transition,
     mask_to_grid,
 )
-from components.data.store.reader import FrameStore
-from components.data.store.training_masks import has_training_masks
-from components.data.store.view_direction import UPRIGHT_ROTATION_DEG
 from components.ops.stats.calibration import TOLERANCE
 from components.ops.stats.patch_readout import apply_readout, fit_readout
 from registry.contract import as_encoding, need

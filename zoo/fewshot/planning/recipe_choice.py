@@ -9,8 +9,8 @@ from typing import Any
 import numpy as np
 
 from components.data.store.reader import FrameStore
+from components.data.store.student_examples import select_sure
 from components.data.store.training_masks import has_training_masks
-from components.data.students.stored_examples import select_sure
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo.fewshot import settings

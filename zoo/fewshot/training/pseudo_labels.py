@@ -11,9 +11,9 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.labels import Labels
-from components.data.motion.point_tracking import track_forward_backward
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore
+from components.data.tracking.motion.point_tracking import track_forward_backward
 from components.ops.flips import flip_order
 from registry.config.loader import load_config
 from registry.type_aliases import Array

@@ -9,7 +9,7 @@ from itertools import chain, count, pairwise
 import numpy as np
 
 from components.data.media.frame import Frame
-from components.data.motion.cuts import CutDetector
+from components.data.tracking.motion.cuts import CutDetector
 from registry.instances import Identities, Instances, PossibleIdSwitch
 
 MAX_TRACKS = 64  # a result holds each track in every frame, so a long film must reuse their numbers

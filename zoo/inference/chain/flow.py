@@ -15,7 +15,7 @@ import numpy as np
 
 from components.data.media.frame import Frame
 from components.data.media.resize import fit_image, resize_by_halving, to_normalized, to_pixels
-from components.data.motion.point_tracking import track_points
+from components.data.tracking.motion.point_tracking import track_points
 from components.ops.confidence import MIN_SCORE
 from registry.assignment import match
 from registry.instances import Detections

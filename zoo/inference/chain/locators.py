@@ -13,7 +13,7 @@ import numpy as np
 from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
-from components.data.motion.windows import detection_window
+from components.data.tracking.motion.windows import detection_window
 from registry.assignment import match
 from registry.image_size import ImageSize
 from registry.instances import Detections

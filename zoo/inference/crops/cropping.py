@@ -10,8 +10,8 @@ from typing import Any
 from components.data.formats.regions import Regions
 from components.data.media.recording import Recording
 from components.data.media.resize import DEFAULT_CROP_SCALE
-from components.data.subjects.find import LABEL_FREE_FINDER, MOTION_FINDER, finder_config
-from components.data.subjects.selection import Selection, divide_selection
+from components.data.tracking.subjects.find import LABEL_FREE_FINDER, MOTION_FINDER, finder_config
+from components.data.tracking.subjects.selection import Selection, divide_selection
 from components.readers.video import Video
 from registry.build import build
 from registry.errors import OptionError

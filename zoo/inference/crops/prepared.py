@@ -20,7 +20,7 @@ from components.data.media.resize import fit_affine
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store.reader import STORE_FILE, FrameStore
 from components.data.store.replaced import is_replaced
-from components.data.subjects.find import FILE_FINDER
+from components.data.tracking.subjects.find import FILE_FINDER
 from registry.assignment import match
 from registry.data.loader import evenly_spaced
 from registry.findings import Finding

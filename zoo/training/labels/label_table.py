@@ -22,9 +22,9 @@ from components.data.formats.labels import Labels, make_labels
 from components.data.formats.text import local_name
 from components.data.media.files import VIDEO_SUFFIXES, is_video
 from components.data.media.resize import fit_affine, to_normalized
-from components.data.motion.cuts import are_photographs, sample_cuts
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
+from components.data.tracking.motion.cuts import are_photographs, sample_cuts
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.io.atomic import atomic_write

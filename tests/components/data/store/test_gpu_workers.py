@@ -11,7 +11,7 @@ from components.data.store import recordings
 from components.data.store.writer import prepare
 from components.readers.video import Video
 from tests.components.data.store.test_divided_recordings import Watched, dump
-from tests.components.data.subjects.test_tracked import install_stand_ins
+from tests.components.data.tracking.subjects.test_tracked import install_stand_ins
 from tests.support.tiny import students
 from tests.support.tiny.recordings import animal, floor, walk
 

@@ -61,7 +61,7 @@ model.transfer(source, driving)  # (5, 3, 256, 256) in [0, 1]; tensors may have 
 }
 USAGE_IMPORTS = {
     "pipelines/portrait": (
-        "import zoo\nfrom components.data.generated.face_drawing import draw_face"
+        "import zoo\nfrom components.data.synthetic.face_drawing import draw_face"
     ),
     "pipelines/pose_forecast": "import torch\n\nimport zoo",
     "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",

@@ -1,1 +1,0 @@
-"""What the generators of rodents and of figures share."""

@@ -1,0 +1,1 @@
+"""Find and follow the subject of a recording: by its motion, by a backbone, or by a student."""

@@ -1,0 +1,219 @@
+"""Optical flow of a dataset's frames, computed once and kept in files: one per clip."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import shutil
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, cast
+
+import numpy as np
+import torch
+from torch.utils.data import DataLoader
+
+from components.data.tracking.motion.optical_flow import (
+    INDEX,
+    FrameChunks,
+    cache_difference,
+    clip_file,
+    compute_flow,
+    dis_flow_batch,
+    read_index,
+)
+from components.layers.pretrained.raft import Raft
+from registry.build import build
+from registry.data.loader import init_worker
+from registry.errors import ConfigError
+from registry.findings import Finding, format_line
+from registry.io import provenance
+from registry.io.atomic import atomic_write, find_stale_files
+from registry.io.folders import claim_folder
+from registry.runtime.device import select_device
+from registry.runtime.progress import progress_bar
+
+CHUNK_FRAMES = 16  # frames of one clip that are read together
+
+
+def prepare_flow(
+    cfg: Mapping[str, Any],
+    *,
+    out: str | Path | None = None,
+    estimator: str = "dis",
+    weights: str | None = None,
+    device: str | None = None,
+    say: Callable[[str], None] = lambda text: None,
+) -> tuple[Path, int]:
+    """Fill a folder with the flow of ``data.train``, one file per clip; resume where it stopped.
+
+    Args:
+        cfg: resolved config whose ``data.train`` is a datasets/flow_pairs.
+        out: the folder; ``data.train.flow`` if None.
+        estimator: ``dis`` (dense inverse search), ``raft_small`` or ``raft_large``.
+        weights: weights of RAFT: ``torchvision``, or a file.
+        device: device for RAFT; default cuda if available, else cpu.
+        say: called with lines about the work ahead.
+
+    Returns:
+        The folder, and the number of clips whose flow it holds.
+
+    Raises:
+        ConfigError: the config does not read flow, or the folder holds the flow of other frames.
+    """
+    node = cfg.get("data", {}).get("train") or {}
+    if node.get("type") != "datasets/flow_pairs":
+        raise ConfigError(
+            f"data.train is {node.get('type')}, not datasets/flow_pairs: it reads no optical flow."
+        )
+    for loss in cfg.get("losses", {}).values():
+        network = loss.get("network", "raft_small")
+        uses_network = loss["type"] == "losses/flow_agreement" and loss.get("weights")
+        if uses_network and network != estimator:
+            message = (
+                "the config compares this flow with that of {network} in renders, which is not "
+                "the same with {estimator}. Give --estimator {network}, or train with "
+                "weights=None of that loss."
+            )
+            note = Finding(
+                "other_flow_estimator", message, "note", network=network, estimator=estimator
+            )
+            say(format_line(note))
+    out = out or node.get("flow", "exact")
+    if out in ("exact", "dis"):
+        raise ConfigError(
+            f"data.train.flow is '{out}', which needs no preparation. Pass --out DIR, and train "
+            "with --cfg-options data.train.flow=DIR."
+        )
+    folder = Path(out)
+    # the folder itself is yet to be filled
+    pairs = build({**node, "flow": "dis"}, "data.train", "datasets")
+    estimator_name, estimate = build_estimator(estimator, weights, device)
+    index = {**pairs.description, "estimator": estimator_name}
+    files = getattr(pairs.frame_dataset, "source_files", ())
+    inputs = {"the frames of data.train": provenance.digest_files(files)} if files else {}
+    with claim_folder(folder):
+        existing = read_index(folder)
+        if existing is not None:
+            difference = cache_difference(existing, index)
+            if not difference and existing.get("estimator") != estimator_name:
+                difference = f"by {existing.get('estimator')}, not by {estimator_name}"
+            if difference:
+                raise ConfigError(
+                    f"the optical flow in '{folder}' is {difference}. Choose another --out, or "
+                    "move that folder away."
+                )
+        provenance.check_unchanged(folder, inputs, "Choose another --out.")
+        lengths = [frames for _, frames in index["clips"]]
+        shape = (len(index["gaps"]), *index["size"], 2)
+        remaining = [c for c in range(len(lengths)) if not clip_file(folder, c).is_file()]
+        find_stale_files(folder, remove=True)  # they may take much of the space
+        check_disk_space(folder, index, remaining, say)
+        provenance.write_record(folder, None, inputs)
+        if existing is None:
+            with atomic_write(folder / INDEX) as temporary:
+                temporary.write_text(json.dumps(index), encoding="utf-8")
+        flows = iter_flow_chunks(
+            pairs, index["gaps"], remaining, estimate, cfg["data"].get("workers", 0)
+        )
+        with progress_bar(sum(lengths[c] for c in remaining), "optical flow") as progress:
+            for clip in remaining:
+                with (
+                    atomic_write(clip_file(folder, clip)) as temporary,
+                    temporary.open("wb") as file,
+                ):
+                    # not a memory map, through which a full disk would kill the process
+                    header = {
+                        "descr": "<f2",
+                        "fortran_order": False,
+                        "shape": (lengths[clip], *shape),
+                    }
+                    np.lib.format.write_array_header_1_0(file, header)
+                    for _ in range(0, lengths[clip], CHUNK_FRAMES):
+                        flow = next(flows)
+                        file.write(flow.astype("<f2").tobytes())
+                        progress.update(len(flow))
+    return folder, len(lengths)
+
+
+def build_estimator(
+    name: str, weights: str | None, device: str | None
+) -> tuple[str, Callable[..., Any] | None]:
+    """Return the estimator's name in the index, and a function from frames to flow; None: DIS."""
+    if name == "dis":
+        if weights:
+            raise ConfigError(
+                "--weights: dis has no weights. Leave it out, or choose another --estimator."
+            )
+        return "dis", None
+    if not weights:
+        raise ConfigError(f"{name} needs --weights: torchvision, or a file.")
+    net: Any = Raft(cast(Any, name), weights, updates=12)
+    digest = hashlib.sha256()
+    for value in net.buffers():
+        digest.update(value.numpy().tobytes())
+    net.to(select_device(device))
+
+    @torch.no_grad()
+    def estimate(targets: Any, sources: Any) -> Iterator[Any]:
+        net_device = next(net.buffers()).device
+        for start in range(0, len(targets), CHUNK_FRAMES):
+            pair = [
+                torch.from_numpy(images[start : start + CHUNK_FRAMES]).to(net_device).movedim(-1, 1)
+                / 255
+                for images in (targets, sources)
+            ]
+            yield from net(*pair).movedim(1, -1).cpu().numpy()
+
+    return f"{name} {digest.hexdigest()[:16]}", estimate
+
+
+def iter_flow_chunks(
+    pairs: Any,
+    gaps: list[int],
+    clips: list[int],
+    estimate: Callable[..., Any] | None,
+    workers: int,
+) -> Iterator[Any]:
+    """Yield the flow chunk by chunk; loader workers read the frames and compute DIS."""
+    lengths = {clip: len(pairs.clips[clip][1]) for clip in clips}
+    chunks = [
+        (clip, start, min(start + CHUNK_FRAMES, length))
+        for clip, length in lengths.items()
+        for start in range(0, length, CHUNK_FRAMES)
+    ]
+    source: Any = FrameChunks(pairs, gaps, chunks, None if estimate else dis_flow_batch)
+    for chunk in DataLoader(
+        source,
+        batch_size=None,
+        num_workers=workers,
+        collate_fn=identity_collate,
+        worker_init_fn=init_worker,
+    ):
+        yield compute_flow(chunk[0], chunk[1], estimate, pairs.stride) if estimate else chunk
+
+
+def identity_collate(chunk: Any) -> Any:
+    """Return what a loader worker read, without converting it to tensors."""
+    return chunk
+
+
+def check_disk_space(
+    folder: Path, index: Mapping[str, Any], remaining: list[int], say: Callable[[str], None]
+) -> None:
+    """Report the work ahead and its size; refuse if the disk is too small."""
+    height, width = index["size"]
+    clips, frames = len(index["clips"]), sum(index["clips"][c][1] for c in remaining)
+    size = 2 * 2 * frames * len(index["gaps"]) * height * width / 1e9
+    existing_parent = next(path for path in (folder, *folder.absolute().parents) if path.is_dir())
+    free = shutil.disk_usage(existing_parent).free / 1e9
+    say(
+        f"{folder}: {len(remaining)} of {clips} clips to do, {frames} frames, "
+        f"gaps {index['gaps']}, {width} x {height} displacements: {size:.3g} GB, "
+        f"{free:.3g} GB are free"
+    )
+    if size > free:
+        raise ConfigError(
+            "not enough disk space. Use a larger data.train.stride, fewer data.train.gaps, or "
+            "another --out."
+        )
