@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from components.base_pipeline import BasePipeline, read_landmarks
+from components.bottlenecks.near_prior import NearPrior
 from components.ops.image.rescale import resize
 from components.rendering.select_limbs import select_limbs
 from components.training.decode_features import SOURCE_FEATURES, decode_features, without_background
@@ -49,6 +50,9 @@ class FeatureReconstruction(BasePipeline):
             replaces ``encoder``, and gives outputs of the same shapes.
         pairs: take the mean feature from the source, and give its landmarks and features to the
             losses too.
+        min_rating: above 0, ``zoo.predict`` moves its crop until the points lie as in the prior,
+            and gives none unless the better half of their scores has this mean. It needs
+            ``bottlenecks/near_prior``, which knows their usual places.
 
     Source: imm sec 3; keypointgan eq 5
     Differs: features instead of pixels, by default from one image instead of a pair; the critic
@@ -69,6 +73,7 @@ class FeatureReconstruction(BasePipeline):
         prior_rasterizer: Rasterizer | None = None,
         backbone: Encoder | None = None,
         pairs: bool = False,
+        min_rating: float = 0.0,
     ) -> None:
         super().__init__()
         encoder = on_backbone(encoder, bottleneck, backbone)
@@ -76,7 +81,9 @@ class FeatureReconstruction(BasePipeline):
             raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
         if prior is not None and prior_rasterizer is None:
             raise ValueError("a prior needs a prior_rasterizer, such as rasterizers/skeleton.")
-        self.encoder, self.bottleneck = encoder, bottleneck
+        if min_rating and not isinstance(bottleneck, NearPrior):
+            raise ValueError("min_rating needs bottlenecks/near_prior. Set it to 0.")
+        self.encoder, self.bottleneck, self.min_rating = encoder, bottleneck, min_rating
         self.rasterizer, self.decoder = rasterizer, decoder
         self.prior, self.prior_rasterizer = prior, prior_rasterizer
         self.infers = frozenset({*nested("landmarks", bottleneck), "foreground"})
@@ -86,6 +93,15 @@ class FeatureReconstruction(BasePipeline):
         self._encodes_source = pairs
         if pairs:
             self.fills |= {"source_landmarks", f"extra.{SOURCE_FEATURES}"}
+
+    @property
+    def usual_pose(self) -> Tensor | None:
+        """The prior's mean x and y of each keypoint, and the inverse of their variance (K, 3)."""
+        prior = self.bottleneck
+        if not isinstance(prior, NearPrior) or not prior.inverse_widths.any():
+            return None
+        weights = prior.spread**2 * prior.inverse_widths.prod(dim=1, keepdim=True)
+        return torch.cat((prior.centres, weights), dim=1)
 
     def forward(self, batch: Batch) -> Outputs:
         """Reconstruct the features of the driving image from its landmarks."""

@@ -132,6 +132,10 @@ class TopDownModel(Network, Protocol):
 
     Attributes:
         instance_detector: finds the animals in whole frames. Without one, each frame is one crop.
+        min_rating: above 0, a model without a detector finds its one subject by its own points.
+            The better half of their scores must have this mean. It then needs ``usual_pose``.
+        usual_pose: (K, 3), the mean x and y of each keypoint in the training crops, in [-1, 1], and
+            the inverse of their variance.
         tracker: follows several animals through a video; None means ``trackers/appearance``.
         min_mean_score: a recording with a lower mean score needs labels; None if its scores do not
             tell that.
@@ -149,6 +153,8 @@ class TopDownModel(Network, Protocol):
     """
 
     instance_detector: InstanceDetector | None = None
+    min_rating: float = 0.0
+    usual_pose: Tensor | None = None
     tracker: Tracker | OnlineTracker | None = None
     min_mean_score: float | None = None
     calibrated: bool = False

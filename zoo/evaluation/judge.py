@@ -14,14 +14,20 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from components.data.media.frame import Frame
 from components.data.tracking.motion.background import lru_get
 from components.visualization.images import to_uint8
 from registry.contract import Landmarks
 from registry.errors import ConfigError
 from registry.findings import KeypointZooWarning
+from registry.runtime.precision import choose_precision
 from registry.runtime.progress import log_to
 from registry.type_aliases import Array
+from zoo.inference.chain.outside import clear_beyond
+from zoo.inference.chain.searching import SearchChain
 from zoo.inference.predict import predict
+from zoo.inference.predictor import Predictor
+from zoo.inference.search import choose_pose_search
 from zoo.models.load import best_device, load
 
 MIN_CONFIDENCE = 0.3  # of a point that counts as found
@@ -29,7 +35,10 @@ KEPT_IMAGES = 4096  # a true frame is compared with the result and with each bas
 
 
 class Judge:
-    """Finds the points of one subject in each picture by itself, as ``zoo.predict`` does.
+    """Finds the points of one subject in each picture, with the locator of ``zoo.predict``.
+
+    A model of people looks first where it has last seen the person, since it gets the frames of
+    a clip in turn with their renders.
 
     Args:
         ref: as for ``zoo.load``. It is loaded when the first picture is judged.
@@ -67,14 +76,32 @@ class Judge:
             self._points, int.from_bytes(key, "big"), lambda _: self._predict(image), KEPT_IMAGES
         )
 
+    @cached_property
+    def _search(self) -> SearchChain | None:
+        """The model's search, if it has one, which is set up only once for all pictures."""
+        model = self._model
+        if choose_pose_search(model) is None or model.instance_detector is None:
+            return None
+        plan = choose_precision(model, next(model.parameters()).device)
+        chain = Predictor(model, num_individuals=1).make_chain(plan=plan)
+        assert isinstance(chain, SearchChain)
+        return chain.remembering()
+
     def _predict(self, image: Array) -> Array:
         """Return the points (K, 2) in pixels, with NaN for those that are not found."""
-        count = None if self._model.instance_detector is None else 1
-        # A picture that it cannot read is a result here, and no mistake to be warned of.
-        with warnings.catch_warnings(), log_to(Path(os.devnull)):
-            warnings.simplefilter("ignore", KeypointZooWarning)
-            tracks = predict(
-                self._model, image, crop=False, min_score=MIN_CONFIDENCE, num_individuals=count
-            )
-        points: Array = tracks.xy[0]
-        return points[0] if len(points) else np.full((len(tracks.names), 2), np.nan, np.float32)
+        if self._search is not None:
+            [found] = self._search.step([Frame(image)]).estimates
+            poses, sizes = found.peaks[None, :, :, 0], np.array([image.shape[1::-1]])
+            clear_beyond(poses, sizes)
+            points = np.where(poses[0, ..., 2:] >= MIN_CONFIDENCE, poses[0, ..., :2], np.nan)
+        else:
+            count = None if self._model.instance_detector is None else 1
+            # A picture that it cannot read is a result here, and no mistake to be warned of.
+            with warnings.catch_warnings(), log_to(Path(os.devnull)):
+                warnings.simplefilter("ignore", KeypointZooWarning)
+                tracks = predict(
+                    self._model, image, crop=False, min_score=MIN_CONFIDENCE, num_individuals=count
+                )
+            points = tracks.xy[0]
+        nowhere = np.full((self._model.keypoints["count"], 2), np.nan, np.float32)
+        return np.asarray(points[0]) if len(points) else nowhere

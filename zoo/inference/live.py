@@ -20,8 +20,10 @@ from registry.subjects import Mask
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import TopDown, WholeFrames
+from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.outside import clear_beyond, clear_cut_off
 from zoo.inference.chain.presence import OnlinePresence
+from zoo.inference.chain.searching import SearchChain
 from zoo.inference.chain.zoom import choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
 from zoo.inference.student import StudentChain, is_student
@@ -121,7 +123,7 @@ class LivePredictor:
         width, height = predictor.preprocess.frame_size or (left + width, top + height)
         frame = examples[0] if examples else Frame(np.zeros((height, width, 3), "u1"))
         # The frame may show no animal, and the pose network must warm up nevertheless.
-        whole = replace(self._chain, detection=WholeFrames(predictor.preprocess, 1))
+        whole = Chain(WholeFrames(predictor.preprocess, 1), self._chain.pose)
         for _ in range(NUM_WARM_UP_CALLS):
             self.reset()
             self(frame.image)
@@ -147,7 +149,8 @@ class LivePredictor:
 
     def reset(self) -> None:
         """Forget which animal has which row, and where it was, as before a new trial."""
-        self._chain = self._chain.restart()
+        chain = self._chain
+        self._chain = chain.remembering() if isinstance(chain, SearchChain) else chain.restart()
         self._seen = self.presence = None
         self._track = self._tracking.start()
         self._keep_present = OnlinePresence(self._chain.pose.model.predict_thresholds)

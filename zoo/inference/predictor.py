@@ -22,6 +22,7 @@ from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.part import to_part
 from components.data.media.recording import Recording
+from components.data.tracking.pose_search import MIN_PERSON_RATING
 from components.data.tracking.students.following import Observer
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.build import build
@@ -32,7 +33,7 @@ from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
 from registry.io.provenance import digest_files
 from registry.limits import MAX_BATCH_SIZE, MAX_INDIVIDUALS, MAX_SMOOTHED_FRAMES, refuse_above
-from registry.protocols import Tracker, with_defaults
+from registry.protocols import InstanceDetector, Tracker, with_defaults
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.modules import eval_mode
 from registry.runtime.precision import (
@@ -53,6 +54,7 @@ from zoo.inference.chain.outside import clear_beyond, clear_cut_off, score_shown
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
 from zoo.inference.chain.resume_file import EstimateLog, read_precision
+from zoo.inference.chain.searching import MiddleSquare, SearchChain
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking, put_main_first
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
@@ -61,7 +63,13 @@ from zoo.inference.crops.prepared import PreparedRecording
 from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.identities import Followed, GivenIdentities
 from zoo.inference.people import PERSON, noun_of
-from zoo.inference.search import Search, estimate_clip, in_region, with_shortcuts
+from zoo.inference.search import (
+    Search,
+    choose_pose_search,
+    estimate_clip,
+    in_region,
+    with_shortcuts,
+)
 from zoo.inference.student import StudentChain, is_student, make_observer
 from zoo.inference.student_findings import add_findings
 from zoo.inference.timing import find_times, report_ignored
@@ -175,7 +183,10 @@ class Predictor:
         self.is_finder_given = finder is not None or subject is not None
         if crop is False and self.is_finder_given:
             raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
-        self.finds_subjects = model.instance_detector is not None or is_student(model)
+        has_detector = model.instance_detector is not None
+        # Without a detector, --no-crop says that the frames are the model's crops.
+        self._pose_search = choose_pose_search(model) if has_detector or crop is not False else None
+        self.finds_subjects = has_detector or is_student(model) or self._pose_search is not None
         is_asked = bool(crop) or self.is_finder_given
         self.cropping: Cropping | None = None
         if is_asked or (crop is None and has_learned_crops(model) and not self.finds_subjects):
@@ -277,13 +288,24 @@ class Predictor:
         interval = (
             (self.flow_interval or thresholds.flow_interval) if is_video and look_ahead else 1
         )
+        search = choose_pose_search(model) if self._pose_search and detect else None
         if self.top_down is None or not detect:
-            return Chain(
-                WholeFrames(self.preprocess, self.batch_size), pose, flow_interval=interval
+            if search is None:
+                whole = WholeFrames(self.preprocess, self.batch_size)
+                return Chain(whole, pose, flow_interval=interval)
+            one = TopDown(
+                with_defaults(MiddleSquare(), InstanceDetector), self.preprocess.image_size
             )
+            return SearchChain(
+                one, pose, search=search, is_ordered=is_video, flow_interval=interval
+            )
+        detection = TopDown.of_model(model, self.top_down.given_count)
+        if search is not None:
+            if not is_video:
+                return SearchChain(detection, pose, search=search)
+            detection = replace(detection, min_rating=MIN_PERSON_RATING)
         if is_video and num_frames and thresholds.zoom_frame_interval > 1:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
-        detection = TopDown.of_model(model, self.top_down.given_count)
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)
         films_people = is_video and look_ahead and self.noun is PERSON
         chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
@@ -442,7 +464,8 @@ class Predictor:
             identities, own = self._identities.track(
                 tracking, estimates, given, fps, chain.region, search.name
             )
-            if given is None and chain.region is None:
+            is_sorted = isinstance(chain, SearchChain) and tracking.tracker is None
+            if given is None and chain.region is None and not is_sorted:
                 identities = put_main_first(identities, estimates, tracking.tracker is not None)
             first = sum(column.shape[1] for column in columns)
             # Doubts of different regions cannot be compared, so they keep their ranks.

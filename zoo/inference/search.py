@@ -14,7 +14,9 @@ from components.data.formats.regions import Region
 from components.data.media.frame import Frame
 from components.data.media.recording import Recording
 from components.data.tracking.motion.cuts import CutDetector
+from components.data.tracking.pose_search import PersonSearch, PoseSearch, UsualPoseSearch
 from registry.findings import Finding
+from registry.protocols import InstanceDetector, with_defaults
 from registry.runtime.progress import write_line
 from registry.runtime.threads import is_thread_safe
 from registry.type_aliases import Array
@@ -27,6 +29,7 @@ from zoo.inference.chain.resume_file import EstimateLog
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.people import PERSON, find_turn, noun_of
+from zoo.models.model import Model
 
 
 @dataclass
@@ -137,6 +140,18 @@ def _share(frames: Iterator[Frame], count: int) -> list[Iterator[Frame]]:
             yield own.popleft()
 
     return list(map(follow, queues))
+
+
+def choose_pose_search(model: Model) -> PoseSearch | None:
+    """Return the search that locates a model's subjects in a picture; None if it has none."""
+    if model.instance_detector is not None:
+        detector = with_defaults(model.instance_detector, InstanceDetector)
+        is_for_people = noun_of(model) is PERSON and detector.any_size and model.calibrated
+        return PersonSearch(detector=detector) if is_for_people else None
+    if not model.min_rating or model.usual_pose is None:
+        return None
+    usual, rating = model.usual_pose.float().cpu().numpy(), model.min_rating
+    return UsualPoseSearch(clear_rating=rating, usual_xy=usual[:, :2], weights=usual[:, 2])
 
 
 def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:

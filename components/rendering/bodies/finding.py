@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 
 import torch
 from torch import Tensor
 
+from components.data.tracking.pose_search import (
+    FILLED_SHARE,
+    MAX_LOOKS,
+    MAX_MISFIT,
+    MIN_PERSON_RATING,
+    MIN_POINT_SCORE,
+    MIN_SIDE,
+    PersonSearch,
+    Square,
+    rate_poses,
+)
 from components.ops.image import windows
 from components.rendering.bodies.anatomy import (
     ANKLES,
@@ -21,17 +32,9 @@ from components.rendering.bodies.anatomy import (
 )
 from components.rendering.bodies.geometry import get_half_size, has_hips, is_shown, measure_size
 from registry.contract import Landmarks, need
-from registry.protocols import InstanceDetector
+from registry.protocols import InstanceDetector, with_defaults
+from registry.type_aliases import Array
 
-FILLED_SHARE = 0.74  # of a crop's side by its joints, as in training
-MIN_JOINT_SCORE = 0.15  # of a joint that the crop must hold
-MIN_CROP_SIDE = 16  # pixels
-MAX_MISFIT = 0.12  # in sides of a crop; a person who is so far off gets another look
-MAX_LOOKS = 3
-SEARCHED_SHARES = (1.0, 0.45, 0.2)  # of the picture's longer side: the crops that are looked for
-MIN_DETECTION_SCORE, MIN_RELATIVE_SCORE, NUM_CANDIDATES = 0.12, 0.4, 3
-# The rating of a pose is the mean score of its best joints, as many as an upper body has.
-NUM_RATED_JOINTS, MIN_RATING, CLEAR_RATING = 8, 0.6, 0.85
 LEG_JOINTS = ((HIPS, TRUNK), (KNEES, THIGHS[0]), (ANKLES, SHINS[0]))  # each with the part above
 
 
@@ -43,24 +46,32 @@ class PersonFinder:
 
     Args:
         look: returns the poses of crops.
-        detector: proposes crops. The whole picture is tried after them.
+        detector: proposes crops, as it does for ``zoo.predict``.
         size: side of the crops.
     """
 
     def __init__(
         self, look: Callable[[Tensor], Landmarks], detector: InstanceDetector | None, size: int
     ) -> None:
-        self._look, self._detector, self._size = look, detector, size
+        self._look, self._size = look, size
+        self._search = PersonSearch(detector=detector and with_defaults(detector, InstanceDetector))
 
     def find(self, picture: Tensor) -> Landmarks | None:
         """Return the pose of the most prominent person; None if there is nobody."""
-        poses = list[Landmarks]()
-        for crops in self._propose(picture):
-            poses += [self._look_closely(picture, window) for window in crops]
-            if any(rate(pose) >= CLEAR_RATING for pose in poses):
-                break
-        people = [pose for pose in poses if rate(pose) >= MIN_RATING]
-        return max(people, key=_measure_prominence, default=None)
+        half, seen = get_half_size(picture), list[tuple[Square, Landmarks]]()
+
+        def look(square: Square) -> Array:
+            center, side = half.new_tensor(square.center) + 0.5 - half, half.new_tensor(square.side)
+            seen.append((square, pose := self._look_at(picture, _to_window(center, side, half))))
+            xy = (pose.xy[0] + 1) * half - 0.5
+            return torch.cat((xy, need(pose, "score").mT), dim=1)[:, None].float().cpu().numpy()
+
+        frame = (255 * picture[0].float().movedim(0, -1)).round().byte().cpu().numpy()
+        for main in self._search.find(frame, look, count=1):
+            first = next(pose for square, pose in seen if square is main.square)
+            fitted = self._look_closely(picture, first)
+            return fitted if rate(fitted) >= MIN_PERSON_RATING else first
+        return None
 
     def follow(self, picture: Tensor, last: Landmarks | None) -> Landmarks | None:
         """Return the pose near that of the frame before, or else what `find` does."""
@@ -69,8 +80,8 @@ class PersonFinder:
 
     def find_near(self, picture: Tensor, other: Landmarks) -> Landmarks | None:
         """Return the pose near that of a neighbouring frame; None if nobody is there."""
-        pose = self._look_closely(picture, _fit_window(other))
-        return pose if rate(pose) >= MIN_RATING else None
+        pose = self._look_closely(picture, self._look_at(picture, _fit_window(other)))
+        return pose if rate(pose) >= MIN_PERSON_RATING else None
 
     def look_at_whole(self, picture: Tensor) -> Landmarks:
         """Return whatever pose the picture gives as one crop."""
@@ -81,55 +92,27 @@ class PersonFinder:
         extra = {**found.extra, "window": window[None], "half_size": get_half_size(picture)[None]}
         return replace(found, xy=windows.apply(window, found.xy.to(window)), extra=extra)
 
-    def _propose(self, picture: Tensor) -> Iterator[list[Tensor]]:
-        """Yield the windows of the likeliest people, for one size after another."""
-        if self._detector is not None:
-            yield from self._detect(picture, self._detector)
-        yield [_cover(picture)]  # the detector misses a person who is very near
-
-    def _detect(self, picture: Tensor, detector: InstanceDetector) -> Iterator[list[Tensor]]:
-        half = get_half_size(picture)
-        frame = (255 * picture[0].float().movedim(0, -1)).round().byte().cpu().numpy()
-        usual_side = detector.crop_sides[1] if detector.crop_sides else max(frame.shape)
-        for share in SEARCHED_SHARES:
-            zoom = share * max(frame.shape) / usual_side
-            [found] = detector.find_instances([frame], MIN_DETECTION_SCORE, zoom)
-            found = found[found.scores >= MIN_RELATIVE_SCORE * found.scores.max(initial=0)]
-            centers, sides = (
-                half.new_tensor(found.centers) + 0.5 - half,
-                half.new_tensor(found.sides),
-            )
-            yield [_to_window(*crop, half) for crop in zip(centers[:NUM_CANDIDATES], sides)]
-
-    def _look_closely(self, picture: Tensor, window: Tensor) -> Landmarks:
-        """Look at a window, and again around the joints until these fill it as they should."""
-        for _ in range(MAX_LOOKS):
-            pose = self._look_at(picture, window)
-            fitting = _fit_window(pose)
+    def _look_closely(self, picture: Tensor, pose: Landmarks) -> Landmarks:
+        """Look again around the joints of a pose, until these fill their crop as they should."""
+        for _ in range(MAX_LOOKS - 1):
+            window, fitting = pose.extra["window"][0], _fit_window(pose)
             misfit = ((fitting - window).abs().sum(dim=1) / window.diagonal()).max() / 2
-            if misfit <= MAX_MISFIT or rate(pose) < MIN_RATING / 2:
+            if misfit <= MAX_MISFIT or rate(pose) < MIN_PERSON_RATING / 2:
                 break
-            window = fitting
+            pose = self._look_at(picture, fitting)
         return pose
 
 
 def rate(pose: Landmarks) -> float:
     """Return how clearly one pose is that of a person, from 0 to 1."""
-    return float(need(pose, "extra.confidence")[0].topk(NUM_RATED_JOINTS).values.mean())
-
-
-def _measure_prominence(pose: Landmarks) -> float:
-    """Return a number that is high for a person who is clear, large and in the middle."""
-    window = pose.extra["window"][0]
-    size = (need(pose, "extra.mask").mean() * window.diagonal().prod()).sqrt()
-    return rate(pose) ** 2 * float(size / (1 + window[:, 2].norm()))
+    return float(rate_poses(need(pose, "extra.confidence")[0].detach().float().cpu().numpy()))
 
 
 def _fit_window(pose: Landmarks) -> Tensor:
     """Return the crop around a pose, and around as much of the legs as the picture may hold."""
     half = pose.extra["half_size"][0]
     xy, shown = pose.xy[0] * half, is_shown(pose)[0]
-    is_sure = need(pose, "score")[0] >= MIN_JOINT_SCORE
+    is_sure = need(pose, "score")[0] >= MIN_POINT_SCORE
     points, above = [xy[is_sure], xy[[NECK]]], xy[NECK]
     size = measure_size(xy[None], has_hips(pose))[0]
     for pair, part in LEG_JOINTS:
@@ -149,5 +132,5 @@ def _cover(picture: Tensor) -> Tensor:
 
 def _to_window(center: Tensor, side: Tensor, half: Tensor) -> Tensor:
     """Return the window of a square, whose centre (2,) is in pixels from the picture's."""
-    linear = (side.clamp_min(MIN_CROP_SIDE) / 2 / half).diag()
+    linear = (side.clamp_min(MIN_SIDE) / 2 / half).diag()
     return torch.cat((linear, (center / half)[:, None]), dim=1)

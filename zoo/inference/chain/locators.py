@@ -14,6 +14,7 @@ from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
 from components.data.tracking.motion.windows import detection_window
+from components.data.tracking.pose_search import rate_poses
 from registry.assignment import match
 from registry.image_size import ImageSize
 from registry.instances import Detections
@@ -106,6 +107,7 @@ class TopDown:
         expected: (N, 2), where the animals were in the frame before. If more are detected than a
             frame keeps, clear detections near these places are preferred.
         scenery: tells which detections are objects of the arena; these are left out.
+        min_rating: an instance whose pose has a lower rating is faint, whatever the detector says.
     """
 
     detector: InstanceDetector
@@ -115,6 +117,7 @@ class TopDown:
     thresholds: PredictThresholds = DEFAULT_THRESHOLDS
     expected: Array | None = None
     scenery: Scenery | None = None
+    min_rating: float = 0.0
 
     is_top_down: ClassVar[bool] = True
 
@@ -210,7 +213,10 @@ class TopDown:
 
     def conclude(self, chosen: Estimates) -> Estimates:
         """Rate and sort the animals of a frame, and give a point that two share to one of them."""
-        order = np.argsort(-(scores := self.rate(chosen)), kind="stable")
+        scores = self.rate(chosen)
+        is_unclear = rate_poses(chosen.keypoint_scores) < self.min_rating
+        scores = np.where(is_unclear, scores.clip(max=0.99 * self.thresholds.min_presence), scores)
+        order = np.argsort(-scores, kind="stable")
         peaks, sides = chosen.peaks[order], chosen.sides[order]
         if self.detector.resolves_contacts:
             peaks = _assign_shared_points(peaks, self.thresholds.min_point_distance * sides)

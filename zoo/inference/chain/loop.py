@@ -125,7 +125,7 @@ class Chain:
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
         shots = split_shots(frames) if self.films_people else [frames]
-        return _join_steps([self._step_in_shot(shot) for shot in shots])
+        return join_steps([self._step_in_shot(shot) for shot in shots])
 
     def _step_in_shot(self, frames: Sequence[Frame]) -> Step:
         frames = self._cut(frames)
@@ -176,13 +176,10 @@ class Chain:
         def look(indices: list[int], mirror: bool) -> list[_Seen]:
             if not indices:
                 return []
-            chosen = [frames[t] for t in indices]
-            detections = detection.detect(chosen, self.zoom)
-            if detection.is_top_down:  # whatever the keyframes around a frame lack is not tried
-                detections = [near_poses(*pair) for pair in zip(detections, map(ends.get, indices))]
-            step = self._estimate(chosen, detections, mirror)
+            chosen, around = [frames[t] for t in indices], [ends.get(t) for t in indices]
+            step = self._look_at_keyframes(chosen, around, mirror)
             passes.append(step.first_pass)
-            return list(zip(self._look_again(chosen, step).estimates, step.detections))
+            return list(zip(step.estimates, step.detections))
 
         def fill(first: int, last: int, one: _Seen, other: _Seen) -> list[_Seen] | None:
             between = carry_poses(
@@ -202,6 +199,15 @@ class Chain:
         ):
             estimates = Follower(detection, self.pose, self.zoom).complete(frames, estimates)
         return Step(estimates, [each for _, each in seen], first_pass)
+
+    def _look_at_keyframes(
+        self, frames: Sequence[Frame], ends: Sequence[Sequence[Estimates] | None], mirror: bool
+    ) -> Step:
+        """Return the instances of keyframes; ``ends`` has those of the two around each, if any."""
+        detections = self.detection.detect(frames, self.zoom)
+        if self.detection.is_top_down:  # whatever the keyframes around a frame lack is not tried
+            detections = [near_poses(*pair) for pair in zip(detections, ends)]
+        return self._look_again(frames, self._estimate(frames, detections, mirror))
 
     def _look_again(self, frames: Sequence[Frame], step: Step) -> Step:
         """Return a step in which the frames without a clear instance have had a second look."""
@@ -291,7 +297,8 @@ class Chain:
         return Step(estimates, detections, first_pass)
 
 
-def _join_steps(steps: Sequence[Step]) -> Step:
+def join_steps(steps: Sequence[Step]) -> Step:
+    """Return consecutive steps as one."""
     return Step(
         [found for step in steps for found in step.estimates],
         [found for step in steps for found in step.detections],

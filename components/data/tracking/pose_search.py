@@ -1,0 +1,266 @@
+"""Locate the subjects of one picture by the poses that a network finds in squares of it.
+
+A detector alone also answers to furniture, and a network finds some pose in any crop. So squares
+are proposed, and one counts only if its pose is clear. Predicting, drawing and judging share this
+search, and thus agree on who is there and who comes first. Coordinates are in pixels, with the
+centre of the first pixel at 0.
+"""
+
+from __future__ import annotations
+
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from registry.protocols import InstanceDetector
+from registry.type_aliases import Array
+
+MAX_LOOKS = 3  # at one subject
+MAX_MISFIT = 0.12  # in sides of a square, between it and the one that its pose calls for
+MAX_RATING_GAIN = 0.1  # by a better square; a pose that lacks more does not lead to a subject
+MAX_MISSES = 3  # squares of one round that show nobody
+MIN_SIDE = 16  # pixels
+MIN_POINT_SCORE = 0.15  # of a point that a square must hold
+SAME_POSE_DISTANCE = 0.1  # the median distance between the points of two poses, in sides
+NEAR_POINT_DISTANCE = 0.15  # in sides; a square whose centre is so near two points is on that body
+
+# A person's pose needs the first rating in a square that the detector is sure of, and elsewhere the
+# second. Rooms rate up to 0.3, and horses or birds up to about 0.7.
+MIN_PERSON_RATING, MIN_UNAIDED_RATING, CLEAR_PERSON_RATING = 0.6, 0.7, 0.8
+FILLED_SHARE = 0.74  # of a crop's side by a person's joints, as in training
+# The sides of the squares that the detector looks for, as shares of the picture's longer side. It
+# covers about a factor of two around each, and the smallest takes 36 times as long as the first.
+LARGE_SHARE, SMALL_SHARES = 0.6, (0.25, 0.1)
+MIN_SOUGHT_SIDE = 48  # pixels; a smaller person has no clear joints
+MIN_DETECTION_SCORE, SURE_DETECTION_SCORE = 0.12, 0.35
+
+MAX_SLIDE = 0.4  # between two squares along an oblong picture, in their side
+
+
+class Square(NamedTuple):
+    """The place of a crop: its centre (2,) and its side."""
+
+    center: Array
+    side: float
+
+
+class Sighting(NamedTuple):
+    """A square, and the peaks (K, P, 3) of its keypoints: x, y and score, the best peak first."""
+
+    square: Square
+    peaks: Array
+
+    @property
+    def rating(self) -> float:
+        """How clearly it shows a subject, from 0 to 1; see `rate_poses`."""
+        return float(rate_poses(self.peaks[:, 0, 2]))
+
+    @property
+    def extent(self) -> tuple[Array, Array]:
+        """The corners (2,) of the box around its better points."""
+        xy, scores = self.peaks[:, 0, :2], self.peaks[:, 0, 2]
+        shown = xy[scores >= min(MIN_POINT_SCORE, scores.max())]
+        return shown.min(axis=0), shown.max(axis=0)
+
+
+class Proposal(NamedTuple):
+    """A square to look at, and the rating that its pose needs.
+
+    Attributes:
+        is_guess: whether no detector has placed it, so that it must be fitted to its pose.
+        is_faint: whether it is worth a look only while subjects are missing.
+    """
+
+    square: Square
+    min_rating: float
+    is_guess: bool = False
+    is_faint: bool = False
+
+
+Look = Callable[[Square], Array]  # gives the peaks of a `Sighting`
+
+
+def rate_poses(scores: Array) -> Array:
+    """Return the mean of the better half of keypoint scores (..., K); the rest may be hidden."""
+    return np.asarray(np.sort(scores)[..., scores.shape[-1] // 2 :].mean(axis=-1))
+
+
+@dataclass(frozen=True, kw_only=True)
+class PoseSearch(ABC):
+    """Looks at proposed squares, fits each to its pose, and keeps those that show a subject.
+
+    Attributes:
+        clear_rating: a pose with this rating needs no other look.
+    """
+
+    clear_rating: float
+
+    def find(
+        self, image: Array, look: Look, count: int | None = None, near: Square | None = None
+    ) -> list[Sighting]:
+        """Return the subjects of a picture (H, W, 3) uint8 RGB, the most prominent first.
+
+        Args:
+            look: runs the network on a square of this picture.
+            count: how many subjects are expected, and kept; None keeps all that turn up.
+            near: where a single subject was a moment ago. If it still is, nothing else is tried.
+        """
+        if near is not None:
+            again = self._look_closely(look, Proposal(near, self.clear_rating, True))
+            if again.rating >= self.clear_rating:
+                return [again]
+        found = list[Sighting]()
+        for proposals in self._propose(image, found, count or 1):
+            num_misses = 0
+            for proposal in proposals:
+                if num_misses == MAX_MISSES or (proposal.is_faint and len(found) >= (count or 1)):
+                    break
+                if not proposal.is_guess and any(_lies_on(proposal.square, e) for e in found):
+                    continue
+                sighting = self._look_closely(look, proposal)
+                if sighting.rating >= proposal.min_rating:
+                    _add_or_improve(found, sighting)
+                else:
+                    num_misses += 1
+        size = np.array(image.shape[1::-1])
+        return sorted(found, key=lambda each: -_measure_prominence(each, size))[:count]
+
+    @abstractmethod
+    def _propose(
+        self, image: Array, found: Sequence[Sighting], count: int
+    ) -> Iterator[Sequence[Proposal]]:
+        """Yield rounds of squares, the likeliest first, while the growing ``found`` needs them."""
+
+    @abstractmethod
+    def _fit_square(self, sighting: Sighting) -> Square:
+        """Return the square in which the network would have learned this pose."""
+
+    def _look_closely(self, look: Look, proposal: Proposal) -> Sighting:
+        """Return the best of a few looks, each of which is fitted to the pose of the one before."""
+        seen = [Sighting(proposal.square, look(proposal.square))]
+        if not proposal.is_guess:  # the detector places a square better than an unclear pose does
+            return seen[0]
+        promising = proposal.min_rating - MAX_RATING_GAIN
+        while len(seen) < MAX_LOOKS and seen[-1].rating >= promising:
+            (center, side), fitting = seen[-1].square, self._fit_square(seen[-1])
+            misfit = np.abs(fitting.center - center).max() + abs(fitting.side - side) / 2
+            if misfit <= MAX_MISFIT * side:
+                break
+            seen.append(Sighting(fitting, look(fitting)))
+        # Of clear poses, the last has the best square.
+        return max(reversed(seen), key=lambda each: min(each.rating, self.clear_rating))
+
+
+@dataclass(frozen=True, kw_only=True)
+class PersonSearch(PoseSearch):
+    """Finds people of any size with a detector, and a network whose scores are calibrated.
+
+    Small people take longest, so they are sought only if no large one is found. Those below about
+    a thirtieth of the picture's longer side are missed.
+
+    Attributes:
+        detector: proposes the squares. Without one, only the whole picture is tried.
+    """
+
+    detector: InstanceDetector | None
+    clear_rating: float = CLEAR_PERSON_RATING
+
+    def _propose(
+        self, image: Array, found: Sequence[Sighting], count: int
+    ) -> Iterator[Sequence[Proposal]]:
+        size = np.array(image.shape[1::-1])
+        length = float(size.max())
+        yield self._detect(image, LARGE_SHARE * length)
+        if not any(each.rating >= self.clear_rating for each in found):
+            # The detector misses a person who is very near, and misplaces one who is upside down.
+            yield [Proposal(Square((size - 1) / 2, length), MIN_UNAIDED_RATING, True)]
+        for side in (share * length for share in SMALL_SHARES):
+            # The companions of a small person are small too, and show better at their own size.
+            is_done = len(found) >= count and max(each.square.side for each in found) > 1.5 * side
+            if is_done or side < MIN_SOUGHT_SIDE:
+                return
+            yield self._detect(image, side)
+
+    def _detect(self, image: Array, side: float) -> list[Proposal]:
+        """Return the detector's squares of about a side, the best first."""
+        if self.detector is None:
+            return []
+        usual = self.detector.crop_sides[1] if self.detector.crop_sides else max(image.shape)
+        [found] = self.detector.find_instances([image], MIN_DETECTION_SCORE, side / usual)
+        squares = map(Square, found.centers, found.sides.tolist())
+        return [
+            Proposal(square, MIN_UNAIDED_RATING if is_faint else MIN_PERSON_RATING, False, is_faint)
+            for square, is_faint in zip(squares, (found.scores < SURE_DETECTION_SCORE).tolist())
+        ]
+
+    def _fit_square(self, sighting: Sighting) -> Square:
+        low, high = sighting.extent
+        return Square((low + high) / 2, max(float((high - low).max()) / FILLED_SHARE, MIN_SIDE))
+
+
+@dataclass(frozen=True, kw_only=True)
+class UsualPoseSearch(PoseSearch):
+    """Finds one subject without a detector, by moving a square until its points lie as usual.
+
+    The subject must be about as large as the picture's shorter side.
+
+    Attributes:
+        usual_xy: (K, 2), the mean place of each keypoint in the training crops, in [-1, 1].
+        weights: (K,), the inverse variance of that place, so that a head counts more than a hand.
+    """
+
+    usual_xy: Array
+    weights: Array
+
+    def _propose(
+        self, image: Array, found: Sequence[Sighting], count: int
+    ) -> Iterator[Sequence[Proposal]]:
+        size = np.array(image.shape[1::-1])
+        side = float(size.min())
+        reach = (size - side) / 2
+        num_steps = math.ceil(reach.max() / (MAX_SLIDE * side))
+        for step in sorted(range(-num_steps, num_steps + 1), key=abs):
+            if found:
+                return
+            center = (size - 1) / 2 + reach * step / max(num_steps, 1)
+            yield [Proposal(Square(center, side), self.clear_rating, True)]
+
+    def _fit_square(self, sighting: Sighting) -> Square:
+        """Return the shift and scale from the usual places to the points, by least squares."""
+        xy, weights = sighting.peaks[:, 0, :2], self.weights * sighting.peaks[:, 0, 2]
+        middle, usual_middle = (np.average(each, 0, weights) for each in (xy, self.usual_xy))
+        usual = self.usual_xy - usual_middle
+        scale = np.sum(weights @ (usual * (xy - middle))) / np.sum(weights @ usual**2)
+        scale = max(float(scale), MIN_SIDE / 2)
+        return Square(middle - scale * usual_middle, 2 * scale)
+
+
+def _lies_on(square: Square, known: Sighting) -> bool:
+    """Return whether a square is around a subject that is known, or around a part of it."""
+    xy = known.peaks[known.peaks[:, 0, 2] >= MIN_POINT_SCORE, 0, :2]
+    distances = np.linalg.norm(xy - square.center, axis=1) / known.square.side
+    return int((distances < NEAR_POINT_DISTANCE).sum()) >= 2
+
+
+def _add_or_improve(found: list[Sighting], new: Sighting) -> None:
+    """Add a subject to those found; of two sightings of the same one, keep the clearer."""
+    for index, known in enumerate(found):
+        distances = np.linalg.norm(known.peaks[:, 0, :2] - new.peaks[:, 0, :2], axis=-1)
+        # Where the network sees no joint, it puts one anywhere.
+        is_shown = np.minimum(known.peaks[:, 0, 2], new.peaks[:, 0, 2]) >= MIN_POINT_SCORE
+        limit = SAME_POSE_DISTANCE * min(known.square.side, new.square.side)
+        if is_shown.any() and np.median(distances[is_shown]) < limit:
+            found[index] = max(known, new, key=lambda each: each.rating)
+            return
+    found.append(new)
+
+
+def _measure_prominence(sighting: Sighting, size: Array) -> float:
+    """Return a number that is high for a subject that is clear, large and in the middle."""
+    low, high = sighting.extent
+    off_centre = np.linalg.norm((low + high + 1) / size - 1)
+    return float(sighting.rating**2 * np.linalg.norm(high - low) / (1 + off_centre))
