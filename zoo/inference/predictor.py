@@ -22,7 +22,6 @@ from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
 from components.data.media.part import to_part
 from components.data.media.recording import Recording
-from components.data.tracking.pose_search import MIN_PERSON_RATING
 from components.data.tracking.students.following import Observer
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.build import build
@@ -303,7 +302,7 @@ class Predictor:
         if search is not None:
             if not is_video:
                 return SearchChain(detection, pose, search=search)
-            detection = replace(detection, min_rating=MIN_PERSON_RATING)
+            detection = replace(detection, min_rating=search.min_rating)
         if is_video and num_frames and thresholds.zoom_frame_interval > 1:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)

@@ -151,7 +151,7 @@ def choose_pose_search(model: Model) -> PoseSearch | None:
     if not model.min_rating or model.usual_pose is None:
         return None
     usual, rating = model.usual_pose.float().cpu().numpy(), model.min_rating
-    return UsualPoseSearch(clear_rating=rating, usual_xy=usual[:, :2], weights=usual[:, 2])
+    return UsualPoseSearch(min_rating=rating, usual_xy=usual[:, :2], weights=usual[:, 2])
 
 
 def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:

@@ -20,7 +20,8 @@ from registry.protocols import InstanceDetector
 from registry.type_aliases import Array
 
 MAX_LOOKS = 3  # at one subject
-MAX_MISFIT = 0.12  # in sides of a square, between it and the one that its pose calls for
+MAX_MISFIT = 0.12
+CLEAR_RATING = 0.8  # no other square would show the subject much better
 MAX_RATING_GAIN = 0.1  # by a better square; a pose that lacks more does not lead to a subject
 MAX_MISSES = 3  # squares of one round that show nobody
 MIN_SIDE = 16  # pixels
@@ -30,7 +31,7 @@ NEAR_POINT_DISTANCE = 0.15  # in sides; a square whose centre is so near two poi
 
 # A person's pose needs the first rating in a square that the detector is sure of, and elsewhere the
 # second. Rooms rate up to 0.3, and horses or birds up to about 0.7.
-MIN_PERSON_RATING, MIN_UNAIDED_RATING, CLEAR_PERSON_RATING = 0.6, 0.7, 0.8
+MIN_PERSON_RATING, MIN_UNAIDED_RATING = 0.6, 0.7
 FILLED_SHARE = 0.74  # of a crop's side by a person's joints, as in training
 # The sides of the squares that the detector looks for, as shares of the picture's longer side. It
 # covers about a factor of two around each, and the smallest takes 36 times as long as the first.
@@ -94,10 +95,13 @@ class PoseSearch(ABC):
     """Looks at proposed squares, fits each to its pose, and keeps those that show a subject.
 
     Attributes:
-        clear_rating: a pose with this rating needs no other look.
+        min_rating: what a pose needs where there is reason to expect one.
+        max_misfit: in sides of a square; one that is further from where its pose calls for it is
+            placed again.
     """
 
-    clear_rating: float
+    min_rating: float
+    max_misfit: float = MAX_MISFIT
 
     def find(
         self, image: Array, look: Look, count: int | None = None, near: Square | None = None
@@ -110,8 +114,8 @@ class PoseSearch(ABC):
             near: where a single subject was a moment ago. If it still is, nothing else is tried.
         """
         if near is not None:
-            again = self._look_closely(look, Proposal(near, self.clear_rating, True))
-            if again.rating >= self.clear_rating:
+            again = self._look_closely(look, Proposal(near, self.min_rating, True))
+            if again.rating >= self.min_rating:
                 return [again]
         found = list[Sighting]()
         for proposals in self._propose(image, found, count or 1):
@@ -148,11 +152,11 @@ class PoseSearch(ABC):
         while len(seen) < MAX_LOOKS and seen[-1].rating >= promising:
             (center, side), fitting = seen[-1].square, self._fit_square(seen[-1])
             misfit = np.abs(fitting.center - center).max() + abs(fitting.side - side) / 2
-            if misfit <= MAX_MISFIT * side:
+            if misfit <= self.max_misfit * side:
                 break
             seen.append(Sighting(fitting, look(fitting)))
         # Of clear poses, the last has the best square.
-        return max(reversed(seen), key=lambda each: min(each.rating, self.clear_rating))
+        return max(reversed(seen), key=lambda each: min(each.rating, CLEAR_RATING))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -167,7 +171,8 @@ class PersonSearch(PoseSearch):
     """
 
     detector: InstanceDetector | None
-    clear_rating: float = CLEAR_PERSON_RATING
+    min_rating: float = MIN_PERSON_RATING
+    max_misfit: float = 2 * MAX_MISFIT  # raised arms change the square, but not the joints found
 
     def _propose(
         self, image: Array, found: Sequence[Sighting], count: int
@@ -175,7 +180,7 @@ class PersonSearch(PoseSearch):
         size = np.array(image.shape[1::-1])
         length = float(size.max())
         yield self._detect(image, LARGE_SHARE * length)
-        if not any(each.rating >= self.clear_rating for each in found):
+        if not any(each.rating >= CLEAR_RATING for each in found):
             # The detector misses a person who is very near, and misplaces one who is upside down.
             yield [Proposal(Square((size - 1) / 2, length), MIN_UNAIDED_RATING, True)]
         for side in (share * length for share in SMALL_SHARES):
@@ -227,7 +232,7 @@ class UsualPoseSearch(PoseSearch):
             if found:
                 return
             center = (size - 1) / 2 + reach * step / max(num_steps, 1)
-            yield [Proposal(Square(center, side), self.clear_rating, True)]
+            yield [Proposal(Square(center, side), self.min_rating, True)]
 
     def _fit_square(self, sighting: Sighting) -> Square:
         """Return the shift and scale from the usual places to the points, by least squares."""
