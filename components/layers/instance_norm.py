@@ -46,16 +46,12 @@ class _InstanceNormFunction(torch.autograd.Function):
         centred = x_float - mean
         norm = torch.linalg.vector_norm(centred, dim=(2, 3), keepdim=True)
         scale = (norm.square() / x.shape[2:].numel() + eps).rsqrt()
-        # lets registry/training/memory/rematerialize.py recompute the result; the parameters are
-        # cloned
-        # because train.fsdp frees them
-        affine_params = [parameter.clone()[:, None, None] for parameter in affine]
-        ctx.recompute = lambda x, mean, scale, *_: _scale_and_shift_(
-            x - mean, scale, *affine_params
-        ).to(x.dtype)
         ctx.eps = eps
         ctx.save_for_backward(x, mean, scale, *affine[:1])
-        return _scale_and_shift_(centred, scale, *affine_params).to(x.dtype)
+        if not affine:
+            return centred.mul_(scale).to(x.dtype)
+        weight, bias = (parameter[:, None, None] for parameter in affine)
+        return centred.mul_(scale * weight).add_(bias).to(x.dtype)
 
     @staticmethod
     def backward(ctx: Any, grad: Tensor) -> tuple[Any, ...]:
@@ -82,7 +78,3 @@ class _InstanceNormFunction(torch.autograd.Function):
         ]
         grad_x, *grad_affine = zip(*grads)
         return torch.cat(grad_x), None, *(sum(tensor) for tensor in grad_affine if affine)
-
-
-def _scale_and_shift_(centred: Tensor, scale: Tensor, *affine: Tensor) -> Tensor:
-    return centred.mul_(scale * affine[0]).add_(affine[1]) if affine else centred.mul_(scale)

@@ -167,7 +167,6 @@ class Job:
             pipeline,
             losses,
             transforms,
-            rematerialize=self.settings.checkpointing,
             loss_nodes=cfg.get("losses"),
         )
         to_channels_last(self.module)

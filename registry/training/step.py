@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from itertools import groupby
 from typing import Any
 
@@ -20,7 +20,6 @@ from registry.errors import ConfigError, format_error
 from registry.field_checks import adds_source_landmarks
 from registry.fixed_networks import freeze_evaluating_networks, freeze_pretrained_networks
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
-from registry.training.memory.rematerialize import Rematerializer
 from registry.training.step_counter import find_step_counts
 
 
@@ -38,8 +37,6 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         pipeline: Batch -> Outputs.
         losses: name -> (Outputs, Batch) -> scalar.
         transforms: batch transforms.
-        rematerialize: recompute cheap activations in the backward pass (``train.checkpointing``).
-            This installs saved-tensor hooks, under which ``torch.func.grad`` does not work.
         loss_nodes: the configs of the losses, with which their pretrained networks are found.
 
     Attributes:
@@ -56,7 +53,6 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         losses: Mapping[str, nn.Module],
         transforms: Any,
         *,
-        rematerialize: bool = False,
         loss_nodes: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(data_preprocessor=_IdentityPreprocessor())
@@ -66,7 +62,6 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         self.pretrained = freeze_pretrained_networks(losses, loss_nodes or {})
         self.notes += self.pretrained
         self.transforms = transforms
-        self.rematerializer = Rematerializer() if rematerialize else None
         self.finite_check = FiniteCheck()
 
     def forward(self, mode: str = "loss", **arrays: Any) -> dict[str, Tensor]:
@@ -78,11 +73,10 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         device = next(self.pipeline.parameters()).device
         with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
             batch: Batch = to_batch(arrays, device, self.transforms, defers=self.defers_pixels)
-        with self.rematerializer.forward(device.type) if self.rematerializer else nullcontext():
-            pipeline: Any = self.pipeline
-            outputs = pipeline(batch)
-            if adds_source_landmarks(pipeline, dict(self.losses.items())):
-                outputs = pipeline._with_source_landmarks(outputs, batch)
+        pipeline: Any = self.pipeline
+        outputs = pipeline(batch)
+        if adds_source_landmarks(pipeline, dict(self.losses.items())):
+            outputs = pipeline._with_source_landmarks(outputs, batch)
         with torch.autocast(device.type, enabled=False):
             values = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
             for name, value in zip(self.losses, values.values()):

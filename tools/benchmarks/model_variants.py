@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
@@ -17,7 +16,6 @@ from registry import build, load_config
 from registry.contract import Batch, Outputs
 from registry.runtime.precision import EXACT, convert_network, list_precisions
 from registry.training.memory.activation_checkpoint import enable_checkpointing
-from registry.training.memory.rematerialize import Rematerializer
 from tools.benchmarks.timing import Setup, Variants
 
 NUM_ANIMATED_FRAMES = 4
@@ -67,11 +65,9 @@ def train_step_variants(setup: Setup, name: str, batch_size: int) -> Variants:
             parameter.grad = torch.zeros_like(parameter)
         adam.step()
         adam.zero_grad()
-        rematerializer = Rematerializer()
 
         def step() -> None:
-            context = rematerializer.forward(setup.device) if checkpointing else nullcontext()
-            with torch.autocast(setup.device, torch.bfloat16, enabled=amp), context:
+            with torch.autocast(setup.device, torch.bfloat16, enabled=amp):
                 outputs = pipeline(batch)
             compute_loss(outputs).backward()
             adam.step()

@@ -40,9 +40,7 @@ class StepServer:
         self.settings = settings
         transforms = build(list(data.transforms), "data.transforms", "transforms")
         losses = build(cfg["losses"], "losses", "losses")
-        self.module = TrainModule(
-            build_model(cfg), losses, transforms, rematerialize=self.settings.checkpointing
-        )
+        self.module = TrainModule(build_model(cfg), losses, transforms)
         self.device = select_device().type
         to_channels_last(self.module.to(self.device)).train()
         if settings.checkpointing:

@@ -284,10 +284,7 @@ def _build_module(cfg: Mapping[str, Any]) -> TrainModule:
     transforms = build(
         list(cfg.get("data", {}).get("transforms", ())), "data.transforms", "transforms"
     )
-    rematerialize = parse_section(cfg, "train").checkpointing
-    module = TrainModule(
-        pipeline, losses, transforms, rematerialize=rematerialize, loss_nodes=cfg.get("losses")
-    )
+    module = TrainModule(pipeline, losses, transforms, loss_nodes=cfg.get("losses"))
     refuse_lazy_layers(module)
     module.to(select_device())
     return to_channels_last(module)

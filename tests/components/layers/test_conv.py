@@ -16,7 +16,6 @@ from registry.config.loader import load_config
 from registry.contract import map_tensors
 from registry.data.loader import to_batch
 from registry.training.memory.activation_checkpoint import enable_checkpointing, iter_blocks
-from registry.training.memory.rematerialize import Rematerializer
 from tests.support.runs import write_config
 from tools.benchmarks.step_server import StepServer
 
@@ -147,14 +146,6 @@ def test_a_whole_step_is_the_same_with_shortcuts_and_with_recomputation(always, 
     found, after = step(copy.deepcopy(trainee), batch)
     torch.testing.assert_close(found, expected, rtol=1e-9, atol=1e-9)
     assert after < 0.7 * before
-
-
-@pytest.mark.slow
-def test_a_whole_step_is_the_same_when_activations_are_spared(trained):
-    trainee, batch = trained
-    expected, _ = step(copy.deepcopy(trainee), batch)
-    trainee.pipeline.forward = Rematerializer().forward("cpu")(trainee.pipeline.forward)
-    torch.testing.assert_close(step(trainee, batch)[0], expected, rtol=1e-9, atol=1e-9)
 
 
 @pytest.mark.parametrize(("kernel", "stride"), [(1, 1), (1, 2), (3, 1)])
