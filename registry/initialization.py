@@ -155,7 +155,7 @@ def _init_configs(module: Any) -> list[Any]:
     return sorted(typed, key=lambda each: each["type"] == "Pretrained")
 
 
-def get_checkpoints(module: Any) -> list[Any]:
+def _get_checkpoints(module: Any) -> list[Any]:
     """Return the files from which a module's ``init_cfg`` loads weights."""
     return [n.get("checkpoint") for n in _init_configs(module) if n.get("type") == "Pretrained"]
 
@@ -184,7 +184,7 @@ def _check_pretrained(
     module: Any, path: str, reloaded: LoadedTensors, loaded: LoadedTensors
 ) -> None:
     """Raise ConfigError if a checkpoint gave a module nothing; mmengine would only log that."""
-    files = get_checkpoints(module)
+    files = _get_checkpoints(module)
     if files and (names := list(module.state_dict())) and not reloaded.find(module):
         message = (
             f"{path}.init_cfg: no tensor of '{files[0]}' fits this module, whose first is "

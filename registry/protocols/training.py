@@ -80,7 +80,6 @@ class Loss(Network, Protocol):
             config that does not fill them is rejected before training.
         undivided: the last batch's loss before normalisation, a scalar without gradient. Set by
             losses that are divided by their running mean, whose value does not show progress.
-        trained_parts: optional names of submodules that learn although they are pretrained.
     """
 
     reads: tuple[str, ...] = ()

@@ -163,12 +163,7 @@ class Job:
             self.init_notes = notes + describe_random_parts(pipeline, cfg, loaded.find(pipeline))
         else:  # the metrics may have changed since the trial step
             check_metrics(pipeline, metrics)
-        self.module = TrainModule(
-            pipeline,
-            losses,
-            transforms,
-            loss_nodes=cfg.get("losses"),
-        )
+        self.module = TrainModule(pipeline, losses, transforms)
         to_channels_last(self.module)
         # A student has no frozen network, but the teacher in its data has.
         teacher = getattr(self.datasets("train"), "_teacher_network", None)

@@ -18,7 +18,7 @@ from registry.contract import Batch
 from registry.data.loader import to_batch
 from registry.errors import ConfigError, format_error
 from registry.field_checks import adds_source_landmarks
-from registry.fixed_networks import freeze_evaluating_networks, freeze_pretrained_networks
+from registry.findings import Finding
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
 from registry.training.step_counter import find_step_counts
 
@@ -37,30 +37,21 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         pipeline: Batch -> Outputs.
         losses: name -> (Outputs, Batch) -> scalar.
         transforms: batch transforms.
-        loss_nodes: the configs of the losses, with which their pretrained networks are found.
 
     Attributes:
         notes: a warning for each loss in which a network has been frozen.
-        pretrained: the parameters of the pretrained ones among these networks, by their warning.
         defers_pixels: compute an image only if something reads it; cached features do not.
     """
 
     defers_pixels = False
 
     def __init__(
-        self,
-        pipeline: nn.Module,
-        losses: Mapping[str, nn.Module],
-        transforms: Any,
-        *,
-        loss_nodes: Mapping[str, Any] | None = None,
+        self, pipeline: nn.Module, losses: Mapping[str, nn.Module], transforms: Any
     ) -> None:
         super().__init__(data_preprocessor=_IdentityPreprocessor())
         self.pipeline = pipeline
         self.losses = nn.ModuleDict(losses)
-        self.notes = list(freeze_evaluating_networks(losses))
-        self.pretrained = freeze_pretrained_networks(losses, loss_nodes or {})
-        self.notes += self.pretrained
+        self.notes = list(_freeze_evaluating_networks(losses))
         self.transforms = transforms
         self.finite_check = FiniteCheck()
 
@@ -116,6 +107,21 @@ class TrainModule(BaseModel):  # type: ignore[misc]
 
     def init_weights(self) -> None:
         """Do nothing: components initialise themselves."""
+
+
+def _freeze_evaluating_networks(losses: Mapping[str, nn.Module]) -> Iterator[str]:
+    """Freeze the networks that a loss has put into evaluation mode; yield a note for each loss."""
+    for name, loss in losses.items():
+        fixed = [module for module in loss.modules() if not module.training]
+        trainable = [p for m in fixed for p in m.parameters(recurse=False) if p.requires_grad]
+        for parameter in trainable:
+            parameter.requires_grad_(False)
+        if trainable:
+            message = (
+                "losses.{name} has a network in evaluation mode, whose parameters are therefore "
+                "not trained. Freeze them with requires_grad_(False), or remove its eval()."
+            )
+            yield Finding("frozen_loss_network", message, name=name)
 
 
 class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]

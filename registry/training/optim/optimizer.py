@@ -19,6 +19,7 @@ from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 from registry.config.runner_keys import as_list, check_keys, runner_settings
 from registry.config.sections import Train
 from registry.errors import ConfigError, did_you_mean, format_error
+from registry.findings import Finding
 from registry.training.engine.mmengine_classes import build_class
 from registry.training.optim.muon import Muon
 from registry.training.step import TrainModule
@@ -97,10 +98,14 @@ def build_optimizer(
 
 
 def describe_trained_losses(module: TrainModule) -> Iterator[str]:
-    """Yield a line for each loss that learns, since its author may have forgotten to freeze it."""
+    """Yield a note for each loss that learns, since its author may have forgotten to freeze it."""
+    message = (
+        "losses.{name}: its {count} parameters are trained, in the group '{group}'. Freeze a "
+        "pretrained network with requires_grad_(False), or it learns to ignore its input."
+    )
     for name, loss in module.losses.items():
         if count := sum(p.numel() for p in loss.parameters() if p.requires_grad):
-            yield f"losses.{name}: its {count} parameters are trained, in the group '{LOSS_GROUP}'"
+            yield Finding("trained_loss", message, "note", name=name, count=count, group=LOSS_GROUP)
 
 
 def _build_named_optimizer(

@@ -284,7 +284,7 @@ def _build_module(cfg: Mapping[str, Any]) -> TrainModule:
     transforms = build(
         list(cfg.get("data", {}).get("transforms", ())), "data.transforms", "transforms"
     )
-    module = TrainModule(pipeline, losses, transforms, loss_nodes=cfg.get("losses"))
+    module = TrainModule(pipeline, losses, transforms)
     refuse_lazy_layers(module)
     module.to(select_device())
     return to_channels_last(module)

@@ -16,8 +16,9 @@ from registry import ConfigError, load_config
 from registry.config.sections import Train
 from registry.io import checkpoint
 from registry.training.engine import mmengine_runner
+from registry.training.optim.optimizer import describe_trained_losses
 from registry.training.runner import train
-from registry.training.step import ClippingOptimWrapper
+from registry.training.step import ClippingOptimWrapper, TrainModule
 from tests.support.runs import write_config
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -172,3 +173,11 @@ def test_autocast_only_where_bfloat16_is_fast(fast, monkeypatch):
     )
     with optim_wrapper.optim_context(net):
         assert net(torch.ones(1, 2)).dtype == (torch.bfloat16 if fast else torch.float32)
+
+
+def test_a_loss_learns_with_a_note_unless_its_network_is_in_evaluation_mode():
+    losses = {"learns": torch.nn.Linear(2, 1), "fixed": torch.nn.Linear(2, 1).eval()}
+    module = TrainModule(torch.nn.Identity(), losses, [])
+    assert [note.values["name"] for note in module.notes] == ["fixed"]
+    [note] = describe_trained_losses(module)
+    assert (note.values["name"], note.values["count"]) == ("learns", 3)
