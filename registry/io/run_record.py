@@ -18,7 +18,7 @@ from registry.typecheck import check_arguments
 
 RECORD_KEY = "record"  # of a checkpoint
 RECORD_FILE = "record.json"
-OWN_KEYS = {"release", "inferred", "manual_counters"}  # by which that file is known to be ours
+OWN_KEYS = {"release", "inferred", "mask_supervision"}  # by which that file is known to be ours
 KEPT = "{file} is yours, and is left as it is. The record of the run is in its checkpoints."
 
 
@@ -34,7 +34,6 @@ class RunRecord:
         finders: the subject finders that have cropped its training frames.
         mask_supervision: the labels, or the models trained on labels, that these have used.
         hardware: the devices that have trained it, in order.
-        manual_counters: the paths of the step counters that the user's code advances.
         findings: what its checks have found.
     """
 
@@ -45,7 +44,6 @@ class RunRecord:
     finders: Sequence[str] = ()
     mask_supervision: Sequence[str] = ()
     hardware: Sequence[str] = ()
-    manual_counters: Sequence[str] = ()
     findings: Sequence[Mapping[str, Any]] = ()
 
     def to_json(self) -> str:
@@ -92,7 +90,7 @@ def _read_own_file(file: Path) -> str | None:
         stored = json.loads(text)
     except (OSError, ValueError, RecursionError):
         return None
-    keys = {each.name for each in fields(RunRecord)}
+    keys = {each.name for each in fields(RunRecord)} | runs.FORMER_RECORD_KEYS
     return text if isinstance(stored, dict) and OWN_KEYS <= stored.keys() <= keys else None
 
 

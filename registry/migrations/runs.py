@@ -36,6 +36,7 @@ NOTES = {
     "prior_keypoints": r"keypoints of (?P<key>data\.prior): ",
     "prior_edges": r"(?P<key>model[\w.]*)\.edges: (?P<pairs>.*)",
 }
+FORMER_RECORD_KEYS = {"manual_counters"}  # of the record.json of 0.9.0 and 0.10.0
 HARDWARE_LINE = r"parameters on (?:(\d+) x )?(.+), (\d+) thread\(s\)"
 
 
@@ -59,14 +60,10 @@ def read_run(state: Mapping[str, Any], folder: Path) -> dict[str, Any]:
         describe_hardware(device, int(threads), int(processes or 1))
         for processes, device, threads in re.findall(HARDWARE_LINE, text)
     )
-    counts = {k: v for k, v in state["model"].items() if k.endswith(".done") and not v.ndim}
-    # Before 0.8.0, only the user's code could count. Since then, a count does not tell who did.
-    manual = [] if FRAMING_KEY in state else [key for key, count in counts.items() if count > 0]
     return {
         "release": None,
         "inferred": _read_inferences(json.loads(state.get("config", "{}"))),
         "hardware": list(dict.fromkeys(hardware)),
-        "manual_counters": [key.removesuffix(".done") for key in manual],
     }
 
 

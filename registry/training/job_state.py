@@ -26,15 +26,12 @@ from registry.runtime.threads import THREADS_KEY
 from registry.training.engine.custom_hooks import load_hook_state, save_hook_state
 from registry.training.optim.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state
-from registry.training.step_counter import find_counters
 
 Job = Any  # of registry.training.job, which imports this module
 
 
 def save(job: Job, runner: Any) -> None:
     """Write ``last.pth``; all processes must call this."""
-    counters = find_counters(job.module)
-    job.record.manual_counters = [path for path, each in counters.items() if each._is_manual]
     rank_state = {"random": checkpoint.get_rng_state(), "buffers": dict(_local_buffers(job))}
     rank_states: list[Any] = [rank_state]
     if dist.is_initialized():
@@ -109,8 +106,6 @@ def restore(job: Job, state: Mapping[str, Any], runner: Any) -> None:
     rank_states = state["ranks"]
     rank_state = rank_states[runner.rank % len(rank_states)]
     job.module.load_state_dict(rank_state["buffers"], strict=False)
-    for path, counter in find_counters(job.module).items():
-        counter._is_manual = path in job.record.manual_counters
     load_hook_state(runner, state)
     if runner.rank < len(rank_states):  # an added process keeps its freshly seeded generator
         checkpoint.set_rng_state(rank_state["random"])

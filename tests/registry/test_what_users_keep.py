@@ -31,17 +31,6 @@ def test_trying_a_part_does_not_spoil_a_network_that_it_shares(monkeypatch):
     assert shared().weight.std() > 0.05
 
 
-def test_a_counter_that_stops_by_itself_is_not_moved_on():
-    class WarmUp(StepCounter):
-        def forward(self):
-            if self.done < 2:
-                self.done += 1
-            return int(self.done)
-
-    warm_up = WarmUp()
-    assert [warm_up() for _ in range(4)] == [1, 2, 2, 2]
-
-
 def test_a_counter_whose_own_counting_is_off_is_counted():
     class Optional(StepCounter):
         def forward(self, counts=False):

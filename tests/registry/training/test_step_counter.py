@@ -17,11 +17,6 @@ class CountsInForward(StepCounter):
         return (self.done - 1) * value
 
 
-class CountsLater(Ramp):
-    def advance(self):
-        self.done += 1
-
-
 @pytest.mark.parametrize("cls", [Ramp, CountsInForward])
 def test_each_call_in_training_counts_once_and_has_its_own_gradient(cls):
     counter = cls()
@@ -32,13 +27,6 @@ def test_each_call_in_training_counts_once_and_has_its_own_gradient(cls):
     counter.eval()(values)
     assert counter.done is count  # the runner sets this tensor back between micro-batches
     assert counter.state_dict()["done"] == 3
-
-
-def test_a_class_that_counts_in_another_method_is_left_alone():
-    counter = CountsLater()
-    counter(1)
-    counter.advance()
-    assert counter.done == 1
 
 
 def test_a_count_that_is_set_goes_on_from_there():
