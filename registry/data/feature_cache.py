@@ -24,7 +24,7 @@ import io
 import os
 import shutil
 import zlib
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
@@ -35,7 +35,6 @@ import torch
 from torch import Tensor
 
 from registry.data.deferred_images import identify_images
-from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.errors import ConfigError, format_error
 from registry.io.atomic import atomic_write
 from registry.runtime.precision import EXACT, installation_tag
@@ -48,7 +47,6 @@ MAX_KNOWN_IMAGES = 50_000  # whose digests stay in memory
 MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
 
 _active: ContextVar[FeatureCache | None] = ContextVar("feature_cache", default=None)
-CPU = torch.device("cpu")
 
 
 def cache_folder() -> Path:
@@ -103,8 +101,6 @@ class FeatureCache:
     at every use, with the same results.
 
     Args:
-        count_images: returns how many different images the caller will pass. It is
-            called before the first entry is written, to announce the size of the cache.
         say: prints a line.
         precision: in which the networks compute; see :mod:`registry.runtime.precision`.
 
@@ -112,12 +108,7 @@ class FeatureCache:
         enabled: if false, the features are computed at every use.
     """
 
-    def __init__(
-        self,
-        count_images: Callable[[], int],
-        say: Callable[[str], None] = write_line,
-        precision: str = EXACT,
-    ) -> None:
+    def __init__(self, say: Callable[[str], None] = write_line, precision: str = EXACT) -> None:
         self.precision = precision
         self._was_used = False
         self._names: dict[Any, str] = {}
@@ -125,7 +116,7 @@ class FeatureCache:
         self._free_bytes = 0
         memory_budget()  # a wrong one is refused before any work
         self.folder = cache_folder()
-        self.count_images, self.say = count_images, say
+        self.say = say
         self.announced, self.writable = False, True
         self.enabled = os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") != "off"
 
@@ -234,11 +225,9 @@ class FeatureCache:
         if not self.writable:
             return
         if not self.announced:
-            self.announced, count = True, self.count_images()
-            self.say(
-                f"caching the backbone's features in {self.folder}: about {count} images, "
-                f"{count * features.nbytes / 1e6:.0f} MB"
-            )
+            self.announced = True
+            size = f"{features.nbytes / 1e6:.2g} MB for each image"
+            self.say(f"caching the backbone's features in {self.folder}: {size}")
         try:
             self.folder.mkdir(parents=True, exist_ok=True)
             if shutil.disk_usage(self.folder).free < MIN_FREE_BYTES:
@@ -281,36 +270,3 @@ def _read(file: Path) -> Tensor | None:
     if not content or stored[-CHECKSUM_BYTES:] != _checksum(file, content):
         return None
     return torch.from_numpy(np.load(io.BytesIO(stored)))
-
-
-def count_training_views(
-    datasets: LazyDatasets, transforms: Sequence[Any], seed: int, is_scored: bool
-) -> int:
-    """Return how many different images of ``data.train`` are cached, beyond those of the scores."""
-    data, dataset = datasets.data, datasets("train")
-    if dataset is None:
-        return 0
-    items = training_items(datasets, seed)
-    num_items = len(items.item_indices)
-    batch = to_batch(collate([items[0]]), CPU, transforms)
-    views = [x for x in (batch.source, batch.driving, batch.warped) if x is not None]
-    per_item = 1  # without data.views, only unchanged images are cached
-    num_sources = 0
-    if views and data.views is not None and not _are_plain_frames(views, items[0], dataset):
-        per_item = data.views * len({view.numpy().tobytes() for view in views})
-    elif views and data.views and not views[0].equal(views[-1]):
-        # with data.train_size, the sources are mostly no items themselves
-        num_sources = min(len(dataset) - num_items, data.views * num_items)
-    if is_scored and data.fit == data.train and not transforms:
-        per_item -= 1  # already counted
-    return num_sources + num_items * per_item
-
-
-def _are_plain_frames(views: list[Tensor], item: Mapping[str, Any], dataset: Any) -> bool:
-    """Return whether an item's views are frames of its clip as they are, which items share."""
-    plain = to_batch(collate([item]), CPU, ())
-    frames = [x[0] for x in (plain.source, plain.driving) if x is not None]
-    if not all(any(map(image.equal, frames)) for view in views for image in view):
-        return False
-    draws = (dataset.sample(0, np.random.default_rng(seed)) for seed in range(3))
-    return len({np.asarray(each["target"]).tobytes() for each in draws}) == 1

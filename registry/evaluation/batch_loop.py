@@ -38,7 +38,7 @@ from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_b
 from registry.evaluation.last_frame import can_score
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
-from registry.runtime.work_sharing import Mapper, map_distributed, map_local
+from registry.runtime.work_sharing import map_distributed
 from registry.typecheck import is_shipped
 
 if TYPE_CHECKING:
@@ -72,7 +72,6 @@ def score_predictors(
     device: torch.device,
     guesses: Metrics | None = None,
     observers: Sequence[Any] = (),
-    mapper: Mapper = map_local,
     together: bool = False,
 ) -> dict[str, Metrics]:
     """Score several predictors in one pass over a split, after one over ``data.fit`` if needed.
@@ -87,7 +86,6 @@ def score_predictors(
         guesses: filled with copies of the metrics that have scored the metric's own guess.
         observers: baselines and other objects whose ``fit`` and ``update`` get all batches;
             ``data.fit`` is read only if a metric or one of them with ``predict`` needs it.
-        mapper: runs the predictors on the batches of this process.
         together: all processes make this call; only the results of the first are complete.
 
     Returns:
@@ -131,7 +129,8 @@ def score_predictors(
             indices = indices[start:stop]
         batches = _iter_split(dataset, datasets, cfg, indices, device, share.is_first)
         names = [name for name in fed if share.is_first or name not in undivided]
-        for batch, results in mapper(predict, islice(batches, len(own))):
+        for batch in islice(batches, len(own)):
+            results = predict(batch)
             observed.add_own(batch, start)
             start += settings.batch_size
             yield batch, results, names
@@ -225,13 +224,6 @@ def _iter_split(
             yield to_batch(arrays, device)
             if progress is not None:
                 progress.update(len(next(iter(arrays.values()))))
-
-
-def count_scored_images(cfg: Mapping[str, Any], datasets: LazyDatasets) -> int:
-    """Return the number of items of ``data.fit`` and ``data.test`` that an evaluation reads."""
-    settings = parse_section(cfg, "evaluate")
-    limits = {"fit": settings.fit_items, "test": settings.max_items}
-    return sum(len(evenly_spaced(len(datasets(name) or ()), limits[name])) for name in limits)
 
 
 def is_divisible(metric: Any) -> bool:

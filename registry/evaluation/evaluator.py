@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -22,7 +21,6 @@ from registry.data.loader import LazyDatasets, iter_batches
 from registry.data.value_ranges import check_images
 from registry.errors import ConfigError
 from registry.evaluation.batch_loop import (
-    count_scored_images,
     make_predictor,
     score_predictors,
 )
@@ -169,7 +167,7 @@ def evaluate(
     keypoint_baselines = {cls: cls() for cls in baseline_types}
     leakage = LeakageDetector(cfg, datasets)
     guesses: Metrics = {}
-    cache = active_feature_cache() or FeatureCache(partial(count_scored_images, cfg, datasets))
+    cache = active_feature_cache() or FeatureCache()
     with use_feature_cache(cache):
         scored = score_predictors(
             {**predictors, **pipeline_baselines},

@@ -18,11 +18,10 @@ from registry.composition.frozen_parts import describe_random_parts
 from registry.composition.inferences import get_inferences
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
-from registry.data.feature_cache import FeatureCache, count_training_views, use_feature_cache
+from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets
 from registry.data.record_framing import list_finders, match_prior_to_frames, record_framing
 from registry.data.sample_images import sample_images
-from registry.evaluation.batch_loop import count_scored_images
 from registry.evaluation.evaluator import build_split_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
 from registry.field_checks import check_metrics
@@ -42,7 +41,6 @@ from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_ini
 from registry.training.optim.optimizer import lr_factor
 from registry.training.resume_checks import check_resumable
 from registry.training.step import TrainModule
-from registry.training.trial.dry_run import dry_run
 from registry.training.trial.dry_run_errors import explain_misfits
 
 
@@ -54,9 +52,7 @@ class Job:
         work_dir: everything is written below it.
         resume: checkpoint to continue from, or None.
         init_root, find_weights: as for :func:`registry.training.runner.train_and_evaluate`.
-        draws: the run will end by drawing its results, which the trial step then tries too.
-        trial_step: whether a new run begins with one.
-        train_dataset, datasets: that of ``data.train``, or all, if they are built already.
+        datasets: those of the config, if they are built already.
 
     Attributes:
         module: pipeline and losses.
@@ -106,9 +102,6 @@ class Job:
         resume: Path | None = None,
         init_root: Path | None = None,
         find_weights: FindWeights | None = None,
-        draws: bool = False,
-        trial_step: bool = True,
-        train_dataset: Any = None,
         datasets: LazyDatasets | None = None,
     ) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
@@ -129,9 +122,7 @@ class Job:
             if rows := json.loads(self.state["config"]).get(CREDITS_KEY):
                 self.cfg = {**cfg, CREDITS_KEY: rows}
         self.datasets = datasets or LazyDatasets(self.data)
-        if train_dataset is not None:
-            self.datasets.replace("train", train_dataset)
-        self.feature_cache = FeatureCache(self._count_images, log_rank_zero)
+        self.feature_cache = FeatureCache(log_rank_zero)
         if self.settings.fsdp and get_dist_info()[1] > 1:
             # all processes must run a sharded backbone together, whichever images they have cached
             self.feature_cache.enabled = False
@@ -155,7 +146,6 @@ class Job:
         losses = build_losses(cfg.get("losses", {}), "losses", "losses")
         transforms = build_initialized(list(self.data.transforms), "data.transforms", "transforms")
         if resume is None:
-            self.warnings = dry_run(cfg, self.datasets, metrics, draws) if trial_step else ()
             with loaded:
                 self.cfg, notes = load_initial_weights(
                     pipeline, cfg, self.init_root, find_weights, framing=self.framing
@@ -181,12 +171,6 @@ class Job:
         if self.state is not None:
             job_state.restore_start(self, self.state)
             job_state.check(self, self.state, str(resume))
-
-    def _count_images(self) -> int:
-        """Return how many different images the run passes to a frozen backbone."""
-        scored = count_scored_images(self.cfg, self.datasets) if self.scored else 0
-        transforms, seed = self.module.transforms, self.settings.seed
-        return scored + count_training_views(self.datasets, transforms, seed, self.scored)
 
     def evaluated(self) -> nn.Module:
         """Return the pipeline to evaluate: the averaged one if the run keeps an average.

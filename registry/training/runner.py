@@ -223,15 +223,7 @@ def train_init_stages(
 def _build_job(stage: Stage, find_weights: FindWeights | None) -> Job:
     """Build the model and the losses of a stage that has been tried; nothing is written."""
     resume = find_resume_checkpoint(stage.work_dir, stage.resume)
-    job = Job(
-        stage.cfg,
-        stage.work_dir,
-        resume,
-        stage.init_root,
-        find_weights,
-        trial_step=False,
-        datasets=stage.datasets,
-    )
+    job = Job(stage.cfg, stage.work_dir, resume, stage.init_root, find_weights, stage.datasets)
     stage.datasets = None  # so that they are freed with the job
     if resume is None:
         job.record.config = stage.name

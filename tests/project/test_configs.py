@@ -31,11 +31,11 @@ from registry.evaluation.evaluator import evaluate
 from registry.io.provenance import RELEASE
 from registry.migrations.configs import RELEASE_KEY
 from registry.roles import READERS
-from registry.training.job import Job
 from registry.training.step import ClippingOptimWrapper
 from tests.support.cases import for_each, sweep
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
+from tests.support.runs import start_job
 from tests.support.tiny.people import shrink_people, write_motion, write_poses
 from tests.support.tiny.students import write_examples, write_masked_set
 from zoo.catalog import index
@@ -447,7 +447,7 @@ def test_from_the_official_layout_to_one_step_and_one_evaluation(stem, tmp_path,
     path = ROOT / f"configs/{stem}.py"
     monkeypatch.chdir(data(path))
     cfg = small(path)
-    job = Job(cfg, tmp_path)
+    job = start_job(cfg, tmp_path)
     images, prior = (build(cfg["data"].get(key), "data", "datasets") for key in ("train", "prior"))
     draws = SeededDataset(images, prior, None, seed=0, annotated=job.data.annotated)
     job.module.train()

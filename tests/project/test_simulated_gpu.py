@@ -261,7 +261,7 @@ def frozen_features(patch, folder):
     patch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(folder))
     torch.manual_seed(0)
     encoder, images = build(BACKBONE), torch.rand(2, 3, 8, 8)
-    with use_feature_cache(FeatureCache(lambda: 2)):
+    with use_feature_cache(FeatureCache()):
         on_gpu = encoder.cuda()(images.cuda()).maps.cpu()
         assert not list(folder.iterdir())
         torch.testing.assert_close(on_gpu, encoder.cpu()(images).maps, atol=2e-3, rtol=2e-3)

@@ -16,9 +16,9 @@ from registry.contract import Batch, CriticScores, Landmarks, MissingFieldError,
 from registry.data.loader import SeededDataset
 from registry.io import checkpoint
 from registry.runtime.distributed import init_distributed
-from registry.training.job import Job
 from registry.training.step import TrainModule
 from registry.training.work_dir import load_pipeline
+from tests.support.runs import start_job
 
 MODEL = {
     "type": "pipelines/pose_autoencoder",
@@ -244,21 +244,21 @@ def test_a_loss_that_is_not_finite_is_named_and_changes_nothing(value):
 
 
 def test_no_losses(tmp_path):
-    assert error_of(ConfigError, Job, {**CFG, "losses": {}}, tmp_path) == (
+    assert error_of(ConfigError, start_job, {**CFG, "losses": {}}, tmp_path) == (
         "losses: the section is empty. Add at least one loss."
     )
 
 
 def test_init_from_a_part_that_is_not_there(tmp_path):
     cfg = {**CFG, "train": {**CFG["train"], "init": {"decoder": "other"}}}
-    assert error_of(ConfigError, Job, cfg, tmp_path / "run") == (
+    assert error_of(ConfigError, start_job, cfg, tmp_path / "run") == (
         "train.init: the model has no part 'decoder'. Known: bottleneck, pipeline, rasterizer."
     )
 
 
 def test_init_from_a_run_that_is_not_there(tmp_path):
     cfg = {**CFG, "train": {**CFG["train"], "init": {"bottleneck": "other"}}}
-    assert error_of(ConfigError, Job, cfg, tmp_path / "run").startswith(
+    assert error_of(ConfigError, start_job, cfg, tmp_path / "run").startswith(
         f"train.init: there is no checkpoint '{tmp_path}/other/last.pth'. Give a config, a run"
     )
 

@@ -11,9 +11,8 @@ from registry.build import get_slots
 from registry.contract import Outputs
 from registry.field_checks import check_losses, check_outputs
 from registry.protocols import get_role, role_defaults
-from registry.training.job import Job
 from tests.support.cases import for_each
-from tests.support.runs import write_config
+from tests.support.runs import start_job, write_config
 from tests.support.tiny.component_arguments import EXAMPLES
 
 NAMES = sorted(EXAMPLES)
@@ -189,7 +188,7 @@ def test_a_run_whose_loss_lacks_its_part_never_starts(case, tmp_path):
     if "prior" in changes:
         cfg["data"].pop("prior")
     with pytest.raises(ConfigError) as caught:
-        Job(cfg, tmp_path / "run")
+        start_job(cfg, tmp_path / "run")
     assert str(caught.value).startswith(text)
     assert not (tmp_path / "run").exists()
 
@@ -215,7 +214,7 @@ def test_a_run_whose_metric_lacks_its_part_never_starts(case, tmp_path):
     cfg["evaluate"]["metrics"] = {"some": {"type": name}}
     cfg["data"]["fit"] = cfg["data"]["test"]
     with pytest.raises(ConfigError) as caught:
-        Job(cfg, tmp_path / "run")
+        start_job(cfg, tmp_path / "run")
     assert str(caught.value).startswith(text)
 
 

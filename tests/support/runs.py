@@ -10,7 +10,9 @@ import sys
 from pathlib import Path
 
 from registry import load_config
+from registry.training.job import Job
 from registry.training.stages import Stage, list_stages
+from registry.training.trial.dry_run import dry_run
 from registry.training.trial.preflight import try_stages
 from tests.support import processes
 from tests.support.paths import ROOT
@@ -172,3 +174,9 @@ def check_inputs(cfg, work_dir, resuming):
     """Do all that precedes the first step of a run, except its own trial step."""
     stage = Stage(cfg, work_dir, work_dir.parent, trial_step=False, is_new=not resuming)
     try_stages([stage] if resuming else list_stages(stage))
+
+
+def start_job(cfg, work_dir: Path) -> Job:
+    """Do what a new run does before it writes anything: take the trial step, and build its job."""
+    dry_run(cfg)
+    return Job(cfg, work_dir)

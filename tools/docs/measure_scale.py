@@ -168,7 +168,7 @@ class Tasks:
     def feature_cache(self) -> None:
         count = len(self.datasets("test"))  # it writes a file for each frame
         os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = "features"
-        cache = FeatureCache(lambda: count)
+        cache = FeatureCache()
         for _ in ("write", "read"):
             for batch in iter_noise(count, self.image_size):
                 assert batch.driving is not None

@@ -64,10 +64,7 @@ COPY_WARNING = (
 
 
 def dry_run(
-    cfg: Mapping[str, Any],
-    datasets: LazyDatasets | None = None,
-    metrics: Metrics | None = None,
-    draws: bool = False,
+    cfg: Mapping[str, Any], datasets: LazyDatasets | None = None, draws: bool = False
 ) -> list[str]:
     """Run a config's forward pass, backward pass and evaluation on two items, with fresh weights.
 
@@ -76,7 +73,6 @@ def dry_run(
     Args:
         cfg: resolved config; what ``train.init`` names need not be trained yet.
         datasets: those of the config, if already built.
-        metrics: the metrics that will be scored, if already built.
         draws: the run will end by drawing its results, so try that too.
 
     Returns:
@@ -91,11 +87,10 @@ def dry_run(
     with checkpoint.keep_rng_state():
         datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
         trial = _Trial(cfg, datasets)
-        if metrics is None and cfg.get("evaluate"):
-            metrics, _ = build_split_metrics(cfg, datasets)
+        metrics = build_split_metrics(cfg, datasets)[0] if cfg.get("evaluate") else {}
         with warnings.catch_warnings(), use_feature_cache(None), torch.enable_grad():
             warnings.simplefilter("ignore")  # the run itself will give these
-            notes = trial.run(metrics or {}, draws)
+            notes = trial.run(metrics, draws)
     for note in notes if get_rank() == 0 else ():
         warn(as_finding(note, "trial_step"))
     return notes

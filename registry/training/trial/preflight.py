@@ -94,7 +94,7 @@ def _try_stage(stage: Stage) -> None:
         stage.say(f"{stage.prefix}{note}")
     if stage.trial_step and not is_recipe(stage.cfg):
         show_status("trying the model ...")
-        stage.warnings = dry_run(stage.cfg, stage.datasets, None, stage.draws)
+        stage.warnings = dry_run(stage.cfg, stage.datasets, stage.draws)
 
 
 def _check_start(

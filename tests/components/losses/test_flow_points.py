@@ -9,7 +9,7 @@ from components.losses.flow_points import FlowPoints
 from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.data.loader import collate, training_items
-from registry.training.job import Job
+from tests.support.runs import start_job
 from tests.support.tiny import discovery
 
 LOSS = {"losses.flow": dict(type="losses/flow_points", squared=False)}
@@ -42,7 +42,7 @@ def test_most_landmarks_do_not_count_across_a_cut():
 @pytest.mark.parametrize("method", ["factorized", "imm", "thewlis"])
 def test_one_option_adds_it_to_a_method(method, tmp_path):
     options = LOSS | {"train.panels_every": 0, "evaluate": {"_delete_": True}}
-    job = Job(load_config(f"{method}_puppets", options), tmp_path)
+    job = start_job(load_config(f"{method}_puppets", options), tmp_path)
     items = training_items(job.datasets, 0)
     job.module(**collate([items[0], items[1]]))["loss_flow"].backward()
     assert any(
@@ -54,4 +54,4 @@ def test_it_refuses_single_images(tmp_path):
     photographs = discovery.write_photographs(tmp_path / "photographs", range(8))
     cfg = load_config("discovery_frames", discovery.options(photographs) | LOSS)
     with pytest.raises(ConfigError, match=r"losses.flow needs two frames.*data.train.pair=clip"):
-        Job(cfg, tmp_path / "run")
+        start_job(cfg, tmp_path / "run")

@@ -7,10 +7,9 @@ import sys
 import pytest
 
 from registry import ConfigError, load_config
-from registry.training.job import Job
 from registry.training.runner import train
 from tests.support.platforms import needs_symlinks
-from tests.support.runs import write_config
+from tests.support.runs import start_job, write_config
 from tests.support.tiny.pose_autoencoder import POSE
 
 
@@ -250,4 +249,4 @@ def test_a_module_that_is_imported_already_works(run_folder):
 @pytest.mark.slow
 def test_the_config_without_mistakes_starts(tmp_path):
     """The mistakes above are the only reason for a refusal."""
-    assert Job(load_config(write_config(tmp_path)), tmp_path / "run").scored
+    assert start_job(load_config(write_config(tmp_path)), tmp_path / "run").scored

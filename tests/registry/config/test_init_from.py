@@ -191,8 +191,7 @@ def test_each_stage_is_tried_once_before_any_is_trained(chain, tmp_path, monkeyp
         events.append((cfg["train"].get("init"), list(tmp_path.rglob("last.pth"))))
         return []
 
-    for module in ("trial.preflight", "job"):
-        monkeypatch.setattr(f"registry.training.{module}.dry_run", try_stage)
+    monkeypatch.setattr("registry.training.trial.preflight.dry_run", try_stage)
     train(load_config(chain), tmp_path / "runs/third")
     inits = [{"bottleneck": "second"}, {"bottleneck": "regressor"}, None]
     assert events == [(init, []) for init in inits]

@@ -6,8 +6,8 @@ from registry import load_config
 from registry.build import build_model
 from registry.config.input_size import get_image_size
 from registry.errors import ConfigError
-from registry.training.job import Job
 from tests.support.paths import ROOT
+from tests.support.runs import start_job
 from zoo.models import metadata
 
 CONFIGS = ROOT / "configs"
@@ -76,4 +76,4 @@ def test_a_package_takes_the_size_of_the_places():
 def test_a_run_of_two_sizes_does_not_start(tmp_path):
     cfg = load_config(CONFIGS / "imm_puppets.py", {"data.train.image_size": 32})
     with pytest.raises(ConfigError, match=r"data\.train\.image_size is 32"):
-        Job(cfg, tmp_path)
+        start_job(cfg, tmp_path)

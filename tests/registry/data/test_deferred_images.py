@@ -52,7 +52,7 @@ def test_pixels_that_are_overwritten_get_new_keys():
 
 def test_known_features_need_no_pixels(tmp_path, monkeypatch):
     monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path))
-    cache = FeatureCache(lambda: 4, lambda _: None)
+    cache = FeatureCache(lambda _: None)
     expected = cache(torch.neg, "0" * 64, make_batch().warped)
     assert torch.equal(expected, -make_batch(defers=False).warped.half().float())
     monkeypatch.setattr(DeferredImages, "pixels", lambda _: pytest.fail("pixels are made"))

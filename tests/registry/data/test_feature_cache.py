@@ -31,7 +31,7 @@ def run(images, key=KEY):
         seen.extend(batch)
         return batch / 3
 
-    return FeatureCache(lambda: 100_000, lines.append)(network, key, images), len(seen), lines
+    return FeatureCache(lines.append)(network, key, images), len(seen), lines
 
 
 def test_another_run_computes_only_new_images_each_once():
@@ -52,7 +52,7 @@ def test_mixed_precision_changes_nothing(is_off, monkeypatch):
 def test_the_size_is_announced_only_if_something_is_written(folder):
     # 3 x 8 x 8 values of two bytes
     assert run(IMAGES)[2] == [
-        f"caching the backbone's features in {folder}: about 100000 images, 38 MB"
+        f"caching the backbone's features in {folder}: 0.00038 MB for each image"
     ]
     assert run(IMAGES)[2] == []
 
@@ -86,7 +86,7 @@ def test_entries_belong_to_the_weights_and_to_frozen_backbones(folder):
     expected = [encoder(IMAGES).maps, other(IMAGES).maps]
     assert not folder.exists()  # as in prediction
     assert not torch.allclose(*expected, atol=0.1)
-    with use_feature_cache(FeatureCache(lambda: 3, lambda _: None)):
+    with use_feature_cache(FeatureCache(lambda _: None)):
         torch.testing.assert_close(encoder(IMAGES).maps, expected[0], atol=1e-3, rtol=1e-3)
         encoder.load_state_dict(other.state_dict())
         torch.testing.assert_close(encoder(IMAGES).maps, expected[1], atol=1e-3, rtol=1e-3)
@@ -98,7 +98,7 @@ def test_the_cache_works_without_is_exporting_as_in_torch_2_6(folder, monkeypatc
     # a newer torch calls it too, so it is hidden from our code only
     compiler = SimpleNamespace(is_compiling=torch.compiler.is_compiling)
     monkeypatch.setattr("components.ops.backend.tracing.torch", SimpleNamespace(compiler=compiler))
-    with use_feature_cache(FeatureCache(lambda: 3, lambda _: None)):
+    with use_feature_cache(FeatureCache(lambda _: None)):
         build(BACKBONE)(IMAGES)
     assert len(list(folder.rglob("*.npy"))) == 3
 
@@ -117,7 +117,7 @@ def test_turned_off_it_gives_the_same_features_and_touches_no_file(folder, tmp_p
 
 
 def test_one_cache_tells_apart_images_that_differ_in_one_value_or_in_their_shape():
-    cache = FeatureCache(lambda: 3)
+    cache = FeatureCache()
     changed = IMAGES.clone()
     changed[:, 0, 0, 0] = 0
     for images in IMAGES, changed, torch.ones(1, 3, 4, 8), torch.ones(1, 3, 8, 4), IMAGES:
@@ -131,7 +131,7 @@ def test_memory_holds_what_the_last_layer_gives_up_to_its_budget():
         projected.append(features)
         return features.sum(dim=-1, keepdim=True)
 
-    cache = FeatureCache(lambda: 3, lambda _: None)
+    cache = FeatureCache(lambda _: None)
     expected = (IMAGES / 3).half().float().sum(dim=1, keepdim=True)
     with cache.keep_in_memory(2 * 8 * 8 * 4):  # two images
         for _ in range(3):
@@ -146,7 +146,7 @@ def test_memory_holds_what_the_last_layer_gives_up_to_its_budget():
 
 def test_a_head_never_gets_the_projection_of_its_earlier_weights():
     head = build(dict(type="encoders/feature_head", encoder=BACKBONE, num_landmarks=2, features=4))
-    cache = FeatureCache(lambda: 3, lambda _: None)
+    cache = FeatureCache(lambda _: None)
     with use_feature_cache(cache), cache.keep_in_memory(10**6):
         before = head(IMAGES).features
         head.weight.mul_(2)

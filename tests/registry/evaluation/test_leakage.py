@@ -70,7 +70,7 @@ def here(tmp_path, monkeypatch):
 
 def notes(here, selection="last", **options):
     cfg = load_config("mine.py", {k.replace("__", "."): v for k, v in options.items()})
-    rows = evaluate(Job(cfg, here, trial_step=False).module.pipeline, cfg, selection)
+    rows = evaluate(Job(cfg, here).module.pipeline, cfg, selection)
     write_metrics(rows, here / "metrics.json")
     (row,) = json.loads((here / "metrics.json").read_text())
     told = [line for line in format_results(rows).splitlines() if line.startswith("note: ")]

@@ -191,7 +191,7 @@ def test_a_damaged_record_is_named(tmp_path):
 def test_damaged_or_exchanged_features_are_computed_again(tmp_path, monkeypatch):
     monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path))
     images = torch.rand(2, 3, 8, 8, generator=torch.Generator().manual_seed(0))
-    cache, expected = FeatureCache(lambda: 2, lambda _: None), (2 * images).half().float()
+    cache, expected = FeatureCache(lambda _: None), (2 * images).half().float()
     cache(lambda x: 2 * x, "0" * 16, images)
     first, second = sorted(tmp_path.rglob("*.npy"))
     content = first.read_bytes()

@@ -128,7 +128,7 @@ def test_features_of_one_precision_never_pass_for_those_of_another(tmp_path, mon
     images = torch.rand(2, 3, 32, 32)
     features = {}
     for name in "int8", "float32":
-        with use_feature_cache(FeatureCache(lambda: 2, precision=name)):
+        with use_feature_cache(FeatureCache(precision=name)):
             features[name] = encoder(images).maps
     torch.testing.assert_close(features["float32"], encoder(images).maps, atol=1e-3, rtol=1e-3)
     assert not torch.equal(features["int8"], features["float32"])
@@ -138,7 +138,7 @@ def test_features_of_one_precision_never_pass_for_those_of_another(tmp_path, mon
     monkeypatch.setattr(torch, "__version__", "another")
     monkeypatch.setattr(feature_cache, "installation_tag", precision.installation_tag.__wrapped__)
     for name in "int8", "float32":
-        with use_feature_cache(FeatureCache(lambda: 2, precision=name)):
+        with use_feature_cache(FeatureCache(precision=name)):
             encoder(images)
     assert len(list(tmp_path.iterdir())) == 3  # only float32 is shared between installations
 

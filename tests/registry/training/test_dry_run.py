@@ -8,10 +8,10 @@ import torch
 from registry import ConfigError, load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
-from registry.training.job import Job
 from registry.training.trial.dry_run import dry_run
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
+from tests.support.runs import start_job
 
 CONFIGS = ROOT / "configs"
 FAMILIES = ("factorized", "fomm", "imm", "lorenz", "monkeynet", "forecast", "i2v", "keypointgan")
@@ -57,7 +57,7 @@ def test_a_width_of_nothing(name):
 def test_a_size_that_no_image_has(name, size, tmp_path):
     message = "exceeds the limit of 4,096" if size else r"must be .* of at least 1, not 0\.$"
     with pytest.raises(ConfigError, match=f"image_size.* {message}"):
-        Job(config(name, image_size=size), tmp_path / "run")
+        start_job(config(name, image_size=size), tmp_path / "run")
     assert not list(tmp_path.iterdir())
 
 
@@ -120,7 +120,7 @@ def test_parts_that_do_not_fit_together_are_named():
 
 def test_a_run_is_refused_before_its_folder_exists(tmp_path):
     with pytest.raises(ConfigError, match="Use 96 or 112"):
-        Job(config("factorized", image_size=100), tmp_path / "run")
+        start_job(config("factorized", image_size=100), tmp_path / "run")
     assert not list(tmp_path.iterdir())
 
 

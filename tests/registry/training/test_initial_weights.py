@@ -101,7 +101,7 @@ def test_a_frozen_part_without_weights_is_named(tmp_path):
 
     def notes(init):
         cfg = load_config("forecast_puppets", SMALL | CLIPS | {"train.init": init})
-        return Job(cfg, tmp_path / "run", trial_step=False).init_notes
+        return Job(cfg, tmp_path / "run").init_notes
 
     assert notes({"image_pipeline": f"{file}:pipeline"}) == []
     [note] = notes({})

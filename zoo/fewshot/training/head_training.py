@@ -67,7 +67,7 @@ def build_feature_encoder(cfg: dict[str, Any]) -> Any:
 
 def feature_cache(plan: Runs) -> FeatureCache:
     """Return the cache through which the stages and processes of a ``fit`` share their features."""
-    cache = FeatureCache(lambda: len(plan.labels), precision=select_precision(select_device()))
+    cache = FeatureCache(precision=select_precision(select_device()))
     cache.announced = True  # by the first run of a head
     return cache
 

@@ -32,9 +32,9 @@ from components.ops.warp import warp
 from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outputs
 from registry.data.loader import SeededDataset, collate
-from registry.training.job import Job
 from tests.support.command_checks import assert_refused, inside
 from tests.support.platforms import posix_only
+from tests.support.runs import start_job
 from tests.support.tiny.flow import CONFIG
 
 PAIR = [(5, 6), (3, 9), (12, 8)]
@@ -560,7 +560,7 @@ def test_prepared_flow_is_that_of_the_estimator_and_trains(prepare, tmp_path):
     assert not frame_1_of_c[1].any()
 
     with pytest.warns(UserWarning, match="no gradient reaches"):  # no loss reads the render
-        job = Job(cfg, tmp_path / "work")
+        job = start_job(cfg, tmp_path / "work")
     draws = SeededDataset(kept, None, None, seed=0)
     losses = job.module.train()(**collate([draws[0], draws[1]]))
     sum(losses.values()).backward()
