@@ -48,6 +48,11 @@ def tensor(shape: str, about: str, by: str = "", *, required: bool = False) -> A
     return field(metadata=metadata) if required else field(default=None, metadata=metadata)
 
 
+def described(about: str, by: str = "", *, required: bool = False) -> Any:
+    """Declare a field that is no single tensor, and so has no shape; see :func:`tensor`."""
+    return tensor("", about, by, required=required)
+
+
 def extras(about: str) -> Any:
     """Declare the field ``extra``: a dict of tensors that plugins pass to each other."""
     return field(default_factory=dict, metadata={"about": about})
@@ -116,22 +121,26 @@ def _document_fields(cls: type[T]) -> type[T]:
     return cls
 
 
-def _check_shapes(obj: Any) -> None:
-    """Check the ranks of the tensor fields of ``obj``, and that equal letters have equal sizes."""
-    sizes: dict[str, int] = {}
-    for spec in fields(obj):
-        value, shape = getattr(obj, spec.name), spec.metadata.get("shape")
-        if value is None or shape is None:
-            continue
-        dims = shape.split()
-        requirement = f"{type(obj).__name__}.{spec.name} must be ({', '.join(dims)})"
-        if value.ndim != len(dims):
-            raise ValueError(f"{requirement}, got {tuple(value.shape)}.")
-        for letter, size in zip(dims, value.shape):
-            expected = int(letter) if letter.isdigit() else sizes.setdefault(letter, size)
-            if size != expected:
-                binding = "" if letter.isdigit() else f" with {letter} = {expected}"
-                raise ValueError(f"{requirement}{binding}, got {tuple(value.shape)}.")
+class _Shaped:
+    """Checks the ranks of a dataclass's tensors, and that equal letters have equal sizes."""
+
+    __slots__ = ()
+
+    def __post_init__(self: Any) -> None:
+        sizes: dict[str, int] = {}
+        for spec in fields(self):
+            value, shape = getattr(self, spec.name), spec.metadata.get("shape")
+            if value is None or not shape:
+                continue
+            dims = shape.split()
+            requirement = f"{type(self).__name__}.{spec.name} must be ({', '.join(dims)})"
+            if value.ndim != len(dims):
+                raise ValueError(f"{requirement}, got {tuple(value.shape)}.")
+            for letter, size in zip(dims, value.shape):
+                expected = int(letter) if letter.isdigit() else sizes.setdefault(letter, size)
+                if size != expected:
+                    binding = "" if letter.isdigit() else f" with {letter} = {expected}"
+                    raise ValueError(f"{requirement}{binding}, got {tuple(value.shape)}.")
 
 
 def need(obj: Any, name: str, produced_by: str = "") -> Any:
@@ -178,7 +187,7 @@ def get_producer(cls: Any, name: str) -> str:
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Batch:
+class Batch(_Shaped):
     """One batch of data."""
 
     source: Tensor | None = tensor("B 3 H W", "image that provides the appearance.", FROM_DATASET)
@@ -191,13 +200,10 @@ class Batch:
     warped: Tensor | None = tensor(
         "B 3 H W", "another view of ``driving``: the image under a known warp.", FROM_SECOND_VIEW
     )
-    warp: Any = field(
-        default=None,
-        metadata={
-            "about": "that warp: maps points (B, P, 2) of ``warped`` to their positions in "
-            "``driving``; see ``components.ops.tps.Spline`` for its other methods.",
-            "by": FROM_SECOND_VIEW,
-        },
+    warp: Any = described(
+        "that warp: maps points (B, P, 2) of ``warped`` to their positions in "
+        "``driving``; see ``components.ops.tps.Spline`` for its other methods.",
+        FROM_SECOND_VIEW,
     )
     weight: Tensor | None = tensor(
         "B 1 H W",
@@ -249,17 +255,12 @@ class Batch:
         "width and height of the crop that ``driving`` shows, in original pixels.",
         FROM_DATASET,
     )
-    name: tuple[str, ...] | None = field(
-        default=None, metadata={"about": "B names ``<clip>/<frame>``.", "by": FROM_DATASET}
-    )
+    name: tuple[str, ...] | None = described("B names ``<clip>/<frame>``.", FROM_DATASET)
     extra: Mapping[str, Tensor] = extras("anything else that a dataset or a transform passes on.")
-    both_ways: tuple[Tensor, Tensor] | None = field(
-        default=None,
-        metadata={
-            "about": "``source`` and ``driving`` as they were when the second half of the batch "
-            "became the first with the two exchanged.",
-            "by": "transforms/both_ways",
-        },
+    both_ways: tuple[Tensor, Tensor] | None = described(
+        "``source`` and ``driving`` as they were when the second half of the batch "
+        "became the first with the two exchanged.",
+        "transforms/both_ways",
     )
     finder_mask: Tensor | None = tensor(
         "B 1 H W",
@@ -269,13 +270,10 @@ class Batch:
     )
     source_finder_mask: Tensor | None = tensor("B 1 H W", "the same for ``source``.", FROM_FINDER)
 
-    def __post_init__(self) -> None:
-        _check_shapes(self)
-
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Landmarks:
+class Landmarks(_Shaped):
     """Discovered or predicted points."""
 
     xy: Tensor = tensor("B K 2", "positions.", required=True)
@@ -303,13 +301,10 @@ class Landmarks:
     )
     extra: Mapping[str, Tensor] = extras("anything else that a bottleneck passes on, batch first.")
 
-    def __post_init__(self) -> None:
-        _check_shapes(self)
-
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Encoding:
+class Encoding(_Shaped):
     """The output of an encoder; the encoder's ``fills`` names the fields that are set."""
 
     maps: Tensor | None = tensor(
@@ -324,61 +319,46 @@ class Encoding:
         "B 1 i j", "probability that a feature shows the object.", "encoders/feature_head"
     )
     codes: Tensor | None = tensor("B K D", "one appearance vector per part.", "an encoder of parts")
-    earlier: tuple[Tensor, ...] | None = field(
-        default=None,
-        metadata={"about": "the maps of earlier stages, for intermediate supervision."},
+    earlier: tuple[Tensor, ...] | None = described(
+        "the maps of earlier stages, for intermediate supervision."
     )
-    levels: tuple[Tensor, ...] | None = field(
-        default=None,
-        metadata={
-            "about": "intermediate feature maps, largest first, for skip connections.",
-            "by": "encoders/embedding",
-        },
+    levels: tuple[Tensor, ...] | None = described(
+        "intermediate feature maps, largest first, for skip connections.", "encoders/embedding"
     )
     extra: Mapping[str, Tensor] = extras(
         "anything else, batch first; it joins that of the landmarks or the appearance."
     )
 
-    def __post_init__(self) -> None:
-        _check_shapes(self)
-
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pose:
+class Pose(_Shaped):
     """The pose of one image: its encoding, its landmarks and their rasterization."""
 
-    encoding: Encoding = field(metadata={"about": "from the encoder."})
-    landmarks: Landmarks = field(metadata={"about": "from the bottleneck."})
+    encoding: Encoding = described("from the encoder.", required=True)
+    landmarks: Landmarks = described("from the bottleneck.", required=True)
     drawn: Tensor = tensor("B C H W", "from the rasterizer.", required=True)
-
-    def __post_init__(self) -> None:
-        _check_shapes(self)
 
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Appearance:
+class Appearance(_Shaped):
     """The encoded appearance of the source image."""
 
     codes: Tensor | None = tensor("B K D", "one vector per part.", "an encoder of parts")
     image: Tensor | None = tensor("B D h w", "one feature map.", "an encoder of maps")
-    levels: tuple[Tensor, ...] | None = field(
-        default=None,
-        metadata={"about": "skip features, largest first.", "by": "encoders/embedding"},
+    levels: tuple[Tensor, ...] | None = described(
+        "skip features, largest first.", "encoders/embedding"
     )
     drawn: Tensor | None = tensor(
         "B C H W", "the source's rasterized pose.", "an appearance encoder that needs the pose"
     )
     extra: Mapping[str, Tensor] = extras("anything else that its encoder passes on, batch first.")
 
-    def __post_init__(self) -> None:
-        _check_shapes(self)
-
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Layers:
+class Layers(_Shaped):
     """The layers of a composited image."""
 
     foreground: Tensor = tensor("B 3 H W", "the decoder's output.", required=True)
@@ -386,13 +366,10 @@ class Layers:
     mask: Tensor | None = tensor("B 1 H W", "1 = foreground.", "compositors/mask_blend")
     extra: Mapping[str, Tensor] = extras("anything else that a compositor passes on.")
 
-    def __post_init__(self) -> None:
-        _check_shapes(self)
-
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Motion:
+class Motion(_Shaped):
     """The dense motion that warps the source image into the driving image."""
 
     grid: Tensor = tensor(
@@ -408,12 +385,9 @@ class Motion:
         "1 where the source shows the pixel, 0 where it must be inpainted.",
         "motions/dense_motion with occlusion=True",
     )
-    visibilities: tuple[Tensor, ...] | None = field(
-        default=None,
-        metadata={
-            "about": "``visibility`` at several sizes, smallest first, each predicted separately.",
-            "by": "motions/thin_plate",
-        },
+    visibilities: tuple[Tensor, ...] | None = described(
+        "``visibility`` at several sizes, smallest first, each predicted separately.",
+        "motions/thin_plate",
     )
     drawn: Tensor | None = tensor(
         "B K h w",
@@ -427,9 +401,6 @@ class Motion:
         "B L h w", "logit of the opacity of each layer.", "motions/layered"
     )
     extra: Mapping[str, Tensor] = extras("anything else that a motion passes to its decoder.")
-
-    def __post_init__(self) -> None:
-        _check_shapes(self)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -510,42 +481,24 @@ class CriticScores:
 
 @_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Outputs:
+class Outputs(_Shaped):
     """The outputs of a pipeline, which losses and metrics read."""
 
-    landmarks: Landmarks | None = field(
-        default=None, metadata={"about": "of ``driving``.", "by": "a pipeline with a bottleneck"}
+    landmarks: Landmarks | None = described("of ``driving``.", "a pipeline with a bottleneck")
+    source_landmarks: Landmarks | None = described(
+        "of ``source``, if its pose is needed.",
+        "pipelines/motion_transfer, or a reconstruction that reads the source's pose",
     )
-    source_landmarks: Landmarks | None = field(
-        default=None,
-        metadata={
-            "about": "of ``source``, if its pose is needed.",
-            "by": "pipelines/motion_transfer, or a reconstruction that reads the source's pose",
-        },
+    warped_landmarks: Landmarks | None = described("of ``warped``.", FROM_SECOND_VIEW)
+    earlier_landmarks: tuple[Landmarks, ...] | None = described(
+        "of ``driving``, by earlier stages of the encoder.",
+        "pipelines/detector with encoders/stacked_hourglass",
     )
-    warped_landmarks: Landmarks | None = field(
-        default=None, metadata={"about": "of ``warped``.", "by": FROM_SECOND_VIEW}
+    appearance: Appearance | None = described(
+        "of ``source``.", "a reconstruction pipeline with an appearance encoder"
     )
-    earlier_landmarks: tuple[Landmarks, ...] | None = field(
-        default=None,
-        metadata={
-            "about": "of ``driving``, by earlier stages of the encoder.",
-            "by": "pipelines/detector with encoders/stacked_hourglass",
-        },
-    )
-    appearance: Appearance | None = field(
-        default=None,
-        metadata={
-            "about": "of ``source``.",
-            "by": "a reconstruction pipeline with an appearance encoder",
-        },
-    )
-    layers: Layers | None = field(
-        default=None,
-        metadata={
-            "about": "foreground, background and mask of the render.",
-            "by": "a pipeline with a compositor",
-        },
+    layers: Layers | None = described(
+        "foreground, background and mask of the render.", "a pipeline with a compositor"
     )
     pose_image: Tensor | None = tensor(
         "B 1 H W",
@@ -567,12 +520,8 @@ class Outputs:
         "the reconstruction of ``target``, approximately in [0, 1].",
         "a pipeline with a decoder",
     )
-    motion: Motion | None = field(
-        default=None,
-        metadata={
-            "about": "from the source to the driving image.",
-            "by": "pipelines/motion_transfer",
-        },
+    motion: Motion | None = described(
+        "from the source to the driving image.", "pipelines/motion_transfer"
     )
     background: Tensor | None = tensor(
         "B 2 2 3",
@@ -584,20 +533,14 @@ class Outputs:
         "the source warped by ``motion``, without inpainting.",
         "pipelines/motion_transfer",
     )
-    moved_features: tuple[Tensor, ...] | None = field(
-        default=None,
-        metadata={
-            "about": "the decoder's features of the source, warped, where it is visible; "
-            "with gradients for the motion only.",
-            "by": "pipelines/motion_transfer with match_features=True",
-        },
+    moved_features: tuple[Tensor, ...] | None = described(
+        "the decoder's features of the source, warped, where it is visible; "
+        "with gradients for the motion only.",
+        "pipelines/motion_transfer with match_features=True",
     )
-    driving_features: tuple[Tensor, ...] | None = field(
-        default=None,
-        metadata={
-            "about": "the same features of ``driving``, without gradients.",
-            "by": "pipelines/motion_transfer with match_features=True",
-        },
+    driving_features: tuple[Tensor, ...] | None = described(
+        "the same features of ``driving``, without gradients.",
+        "pipelines/motion_transfer with match_features=True",
     )
     features: Tensor | None = tensor(
         "B D i j", "pretrained features of ``driving``, to be reconstructed.", FROM_FEATURES
@@ -606,16 +549,11 @@ class Outputs:
     foreground: Tensor | None = tensor(
         "B 1 i j", "probability that a feature shows the object.", FROM_FEATURES
     )
-    teacher_landmarks: Landmarks | None = field(
-        default=None,
-        metadata={
-            "about": "where a teacher puts ``landmarks``, in the same view.",
-            "by": "pipelines/distillation",
-        },
+    teacher_landmarks: Landmarks | None = described(
+        "where a teacher puts ``landmarks``, in the same view.", "pipelines/distillation"
     )
-    prior_landmarks: Landmarks | None = field(
-        default=None,
-        metadata={"about": "extracted by the bottleneck from ``prior_drawn``.", "by": FROM_PRIOR},
+    prior_landmarks: Landmarks | None = described(
+        "extracted by the bottleneck from ``prior_drawn``.", FROM_PRIOR
     )
     prior_drawn: Tensor | None = tensor("B C h w", "the rasterized prior poses.", FROM_PRIOR)
     redrawn: Tensor | None = tensor(
@@ -628,26 +566,16 @@ class Outputs:
         "the pose image that the encoder predicts from a render of the prior poses.",
         "a reconstruction pipeline with prior_cycle=True",
     )
-    pose_critic: CriticScores | None = field(
-        default=None,
-        metadata={
-            "about": "scores of the predicted poses against those of the prior.",
-            "by": "a pipeline with a prior, given data.prior",
-        },
+    pose_critic: CriticScores | None = described(
+        "scores of the predicted poses against those of the prior.",
+        "a pipeline with a prior, given data.prior",
     )
-    image_critic: CriticScores | None = field(
-        default=None,
-        metadata={
-            "about": "scores of rendered against real images.",
-            "by": "a pipeline with an image critic",
-        },
+    image_critic: CriticScores | None = described(
+        "scores of rendered against real images.", "a pipeline with an image critic"
     )
-    scene_critic: CriticScores | None = field(
-        default=None,
-        metadata={
-            "about": "scores of poses of two clips (real) and of one clip (fake).",
-            "by": "a reconstruction pipeline with a scene critic, given transforms/both_ways",
-        },
+    scene_critic: CriticScores | None = described(
+        "scores of poses of two clips (real) and of one clip (fake).",
+        "a reconstruction pipeline with a scene critic, given transforms/both_ways",
     )
     states: Tensor | None = tensor(
         "B T K S", "predicted landmarks, as ``Batch.states``.", FROM_FORECAST
@@ -662,9 +590,6 @@ class Outputs:
         FROM_STOCHASTIC_PREDICTOR,
     )
     extra: Mapping[str, Any] = extras("anything else for the losses, such as CriticScores.")
-
-    def __post_init__(self) -> None:
-        _check_shapes(self)
 
 
 for _class in (Landmarks, Encoding, Appearance, Layers, Motion, Outputs):  # so that parts export
