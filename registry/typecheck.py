@@ -310,7 +310,7 @@ def to_plain(node: Any, depth: int = 0) -> Any:
         return node
     if isinstance(node, Mapping):
         return {key: to_plain(value, depth + 1) for key, value in node.items()}
-    if type(node) in (list, tuple):  # an option's AmbiguousList keeps its other reading
+    if type(node) in (list, tuple):  # a named tuple has another constructor
         return type(node)(to_plain(value, depth + 1) for value in node)
     if isinstance(node, os.PathLike):
         return os.fspath(node)

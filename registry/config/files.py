@@ -12,7 +12,6 @@ from registry import plugins
 from registry.config.edits import Edit
 from registry.config.inheritance import BASE_KEY, MERGED_KEYS, ConfigFile
 from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
-from registry.config.option_values import AmbiguousList
 from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupported_key_error
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import YAML_SUFFIXES, read_json
@@ -165,7 +164,7 @@ def _evaluate(path: Path, variables: Mapping[str, Any], edits: list[Edit] | None
         if path.suffix.lower() in YAML_SUFFIXES and not file.bases and key not in MERGED_KEYS:
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(path, key))
         _warn_of_loops(file, key)
-    cfg = _evaluate_at_size(file, _choose_readings(file, variables), edits)
+    cfg = _evaluate_at_size(file, variables, edits)
     if path.parent == SHIPPED_CONFIG_DIR:
         return cfg
     used = file.used_names()
@@ -203,15 +202,6 @@ def _warn_of_loops(file: ConfigFile, variable: str) -> None:
                 "inside it. Give the loop's variable another name."
             )
             warn(Finding("variable_in_loop", message, file=each.path, line=line, variable=variable))
-
-
-def _choose_readings(file: ConfigFile, variables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the variables, each ambiguous one read like the value that it replaces."""
-    chosen = dict(variables)
-    for key, value in variables.items():
-        if isinstance(value, AmbiguousList):
-            chosen[key] = value.like(file.evaluate({}).get(key))
-    return chosen
 
 
 def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[str]) -> None:

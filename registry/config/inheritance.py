@@ -214,7 +214,7 @@ def without_merge_marks(node: Any) -> Any:
             for key, value in node.items()
             if key != "_delete_" and (key, value) != ("_scope_", None)
         }
-    if type(node) in (list, tuple):  # an option's AmbiguousList keeps its other reading
+    if type(node) in (list, tuple):
         return type(node)(map(without_merge_marks, node))
     return node
 

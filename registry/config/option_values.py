@@ -6,46 +6,14 @@ import ast
 from contextlib import suppress
 from typing import Any
 
-from registry.errors import ConfigError
-from registry.typecheck import MAX_NUMBER, check_type
-
 KEYWORDS = {"true": True, "false": False, "none": None}
 OPENING, CLOSING = "([{", ")]}"
-ESCAPED_BRACKET = "[[]"  # in a pattern
-
-
-class AmbiguousList(list[Any]):
-    """A list whose text has another reading, which holds where only that one fits.
-
-    Brackets enclose a list, but also belong to patterns, names and numbers: ``[2-4]``, ``(1)``.
-    """
-
-    def __init__(self, items: Any = (), other: Any = None) -> None:
-        super().__init__(items)
-        self.other = other
-
-    def fitting(self, hint: Any) -> Any:
-        """Return the reading that has the type of an annotation; in doubt, the list."""
-        for reading in (list(self), self.other):
-            with suppress(ConfigError):
-                check_type(reading, hint, "", "", (-MAX_NUMBER, MAX_NUMBER))
-                return reading
-        return list(self)
-
-    def like(self, example: Any) -> Any:
-        """Return the reading that is nested as deeply as another value; in doubt, the list."""
-        if example in (None, [], ()):
-            return list(self)
-        fits_better = _nesting(self) != _nesting(example) == _nesting(self.other)
-        return self.other if fits_better else list(self)
-
-
-def _nesting(value: Any) -> int:
-    return 1 + max(map(_nesting, value), default=0) if isinstance(value, (list, tuple)) else 0
 
 
 def parse_value(text: str) -> Any:
     """Return the number, keyword, list or dict that a text spells; any other text is a string.
+
+    As in mmengine, enclosing brackets always make a list. Quotes keep a text as it is.
 
     Example:
         >>> [parse_value(text) for text in ("(b*,c*)", "[c*]", "[bc]*", "'1,2'", "1,(2,true)")]
@@ -54,49 +22,6 @@ def parse_value(text: str) -> Any:
     Raises:
         ValueError: the text has a comma, and brackets that do not match.
     """
-    flat = _parse_flat(text)
-    if isinstance(flat, (str, dict)) and flat != text and not _is_enclosed(text.strip()):
-        return flat  # Python knows best where its strings end
-    try:
-        nested = _parse_nested(text)
-    except ValueError:
-        first = text.partition(",")[0].strip().replace(ESCAPED_BRACKET, "_")
-        if first.startswith((*OPENING, "dict(")) and not _is_balanced(first):
-            raise
-        return flat  # a name has a single bracket
-    if not isinstance(nested, list) or nested == flat:
-        return nested
-    if isinstance(flat, list):
-        words = [item for item in flat if isinstance(item, str)]
-        if not all(map(_is_balanced, words)):  # a nested list was cut apart
-            return nested
-        if any(map(_is_enclosed, words)):
-            return AmbiguousList(flat, other=nested)
-    return AmbiguousList(nested, other=flat)
-
-
-def _parse_flat(text: str) -> Any:
-    """Read a Python literal, or else words between commas, to which any brackets belong."""
-    word = text.strip()
-    if word.lower() in KEYWORDS:
-        return KEYWORDS[word.lower()]
-    with suppress(ValueError, SyntaxError, TypeError):
-        return _as_lists(_evaluate_literal(word))
-    if "," not in word:
-        return text
-    return [_parse_flat(part.strip()) for part in word.removesuffix(",").split(",")]
-
-
-def _as_lists(value: Any) -> Any:
-    return [_as_lists(item) for item in value] if isinstance(value, (list, tuple)) else value
-
-
-def _is_balanced(text: str) -> bool:
-    return sum(map(text.count, OPENING)) == sum(map(text.count, CLOSING))
-
-
-def _parse_nested(text: str) -> Any:
-    """Read a value in which enclosing brackets always make a list, as in mmengine."""
     word = text.strip()
     if word.lower() in KEYWORDS:
         return KEYWORDS[word.lower()]
@@ -105,7 +30,7 @@ def _parse_nested(text: str) -> Any:
         if not _is_enclosed(word):
             return _parse_literal(text)
         items = split_at_commas(word[1:-1])
-    return [_parse_nested(item) for item in (items if items[-1] else items[:-1])]
+    return [parse_value(item) for item in (items if items[-1] else items[:-1])]
 
 
 def split_at_commas(text: str) -> list[str]:

@@ -10,12 +10,12 @@ from typing import Any
 from mmengine.config import Config
 
 from registry.build import find_role, is_component, resolve
-from registry.config.option_values import AmbiguousList, parse_value
+from registry.config.option_values import parse_value
 from registry.config.runner_keys import RUNNER_KEYS, UNSUPPORTED_KEYS, unsupported_key_error
 from registry.config.sections import SECTION_NAMES, SECTIONS
 from registry.errors import ConfigError, did_you_mean
 from registry.runtime import shell
-from registry.typecheck import get_arguments, get_constructor_hints
+from registry.typecheck import get_arguments
 
 # An option may add these top-level keys, and anything in them; they are checked as a whole.
 OPEN_KEYS = (*RUNNER_KEYS, "custom_imports", "plugins")
@@ -147,8 +147,6 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
                 f"--cfg-options: there is no key '{prefix}'.{did_you_mean(key, candidates)}"
             )
     parent_path = ".".join(parents)
-    if isinstance(value, AmbiguousList):
-        value = _choose_reading(value, node, parent_path, last)
     if isinstance(node, list):
         if not (last.isdigit() and int(last) < len(node)):
             raise ConfigError(
@@ -169,15 +167,6 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
         role = None if "/" in str(value) else find_role(node["type"], parent_path).name
         resolve(value, parent_path, role)  # reports a misspelt name
     node[last] = deepcopy(value)
-
-
-def _choose_reading(value: AmbiguousList, node: Any, path: str, key: str) -> Any:
-    """Return the reading that fits a key of the node at ``path``, by annotation or by example."""
-    if isinstance(node, list):
-        return value.like(node[0] if node else None)
-    owner = resolve(node["type"], path) if is_component(node) else SECTIONS.get(path)
-    hints = get_constructor_hints(owner) if owner else {}
-    return value.fitting(hints[key]) if key in hints else value.like(node.get(key))
 
 
 def _known_keys(node: Mapping[str, Any], path: str) -> set[str] | None:

@@ -96,21 +96,16 @@ def test_a_childs_backbone_replaces_the_initial_weights_of_the_encoder():
 @pytest.mark.parametrize(
     ("word", "expected"),
     [
-        ("data.train.exclude=[2-4],", ["[2-4]"]),
-        ("data.train.exclude=[ab],c*,(old)", ["[ab]", "c*", "(old)"]),
-        ("data.train.exclude=a),b(", ["a)", "b("]),
-        ("data.train.exclude=[[]a*,", ["[[]a*"]),
+        ("data.train.exclude=['[2-4]']", ["[2-4]"]),
+        ("data.train.exclude='[ab]',c*,'(old)'", ["[ab]", "c*", "(old)"]),
         ("data.train.exclude=[c*]", ["c*"]),
         ("data.train.exclude=(b*,c*)", ["b*", "c*"]),
-        ("data.train.root=[old]", "[old]"),
-        ("data.train.root=r'a,b'", "a,b"),
-        ("train.lr=(1e-3)", 0.001),
-        ("train.betas=((0.5,0.9))", [0.5, 0.9]),
+        ("data.train.root='[old]'", "[old]"),
+        ("data.train.root='a,b'", "a,b"),
         ("train.lr_factors=((5,0.5))", [[5, 0.5]]),
-        ("image_size=(32)", 32),
     ],
 )
-def test_brackets_make_a_list_only_where_the_setting_takes_one(word, expected):
+def test_brackets_make_a_list_unless_they_are_in_quotes(word, expected):
     value = load_config("imm_video", parse_options([word]))
     for key in word.partition("=")[0].split("."):
         value = value[key]
