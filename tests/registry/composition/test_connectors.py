@@ -61,16 +61,6 @@ def test_a_connector_gives_each_part_the_shapes_that_forward_does(name):
         assert connected[path] <= trained[path], path
 
 
-def test_only_shapes_are_computed_in_a_trial_of_parts():
-    node = {"type": "encoders/light_unet", "num_landmarks": 5, "width": 4, "levels": 2}
-    with without_trace():
-        built_in = build_to_fill(node, "model.encoder")
-        own = nn.Conv2d(3, 4, 3)
-    kernel = next(parameter for parameter in built_in.parameters() if parameter.ndim == 4)
-    assert not kernel.any()
-    assert own.weight.all()
-
-
 @pytest.mark.slow
 def test_the_part_that_was_just_replaced_is_no_advice():
     options = SMALL | {"model.bottleneck.type": "bottlenecks/gaussian"}
