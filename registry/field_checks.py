@@ -2,41 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Set
-from dataclasses import fields
+from collections.abc import Mapping
 from typing import Any
 
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, get_producer, has_field
 from registry.errors import ConfigError
-from registry.typecheck import is_shipped
 
-# fields that a pipeline fills only if the batch has poses of the prior
-PRIOR_FIELDS = {"prior_drawn", "prior_landmarks", "redrawn", "prior_cycle", "pose_critic"}
 # the ``fills`` or ``infers`` of a pipeline that leaves them to the trial step; compared by identity
 UNDECLARED = frozenset({"landmarks"})
 
 
-def check_losses(pipeline: Any, losses: Mapping[str, Any], batch: Set[str]) -> None:
-    """Check that every field that a loss reads is filled.
+def check_loss(name: str, loss: Any, outputs: Outputs, batch: Batch | None) -> None:
+    """Check that the inputs of a loss have every field that it reads.
 
     Args:
-        pipeline: with ``fills``.
-        losses: by name, with ``reads``.
-        batch: fields that the training batches have.
+        name, loss: as in the section ``losses``.
+        outputs: of a training step.
+        batch: of that step; None if the run's batches may have more fields.
 
     Raises:
         ConfigError: a field is not filled; the message names the loss, field and producer.
     """
-    if not losses:
-        raise ConfigError("losses: the section is empty. Add at least one loss.")
-    filled = pipeline.fills | _unknown_fields(pipeline.fills, losses.values())
-    if "source" in batch and adds_source_landmarks(pipeline, losses):
-        filled = filled | {"source_landmarks"}
-    if "poses" not in batch and (is_shipped(type(pipeline)) or hasattr(pipeline, "prior")):
-        filled = filled - PRIOR_FIELDS
-    if "both_ways" not in batch and is_shipped(type(pipeline)):
-        filled = filled - {"scene_critic"}  # it would take two clips for one
-    _check_reads("losses", losses, filled | _undeclared_fields(pipeline, filled), batch)
+    for field in loss.reads:
+        if field.startswith("batch."):
+            is_filled = batch is None or has_field(batch, field.removeprefix("batch."))
+        elif field.startswith("scene_critic") and batch is not None and batch.both_ways is None:
+            is_filled = False  # it would take two clips for one
+        else:  # a critic's features are the one name in ``reads`` that is no attribute
+            choices = field.replace("critic.features", "critic.real_features").split("|")
+            is_filled = any(has_field(outputs, choice) for choice in choices)
+        if not is_filled:
+            raise _unfilled_error(f"losses.{name}", loss, field)
 
 
 def adds_source_landmarks(pipeline: Any, losses: Mapping[str, Any]) -> bool:
@@ -46,123 +42,48 @@ def adds_source_landmarks(pipeline: Any, losses: Mapping[str, Any]) -> bool:
     return can_add and any("source_landmarks" in names for names in reads)
 
 
-def check_outputs(pipeline: Any, losses: Mapping[str, Any], outputs: Outputs) -> None:
-    """Check, on real outputs, those fields that :func:`check_losses` could not know about.
-
-    Raises:
-        ConfigError: as there.
-    """
-    unknown = _unknown_fields(pipeline.fills, losses.values())
-    if adds_source_landmarks(pipeline, losses):
-        unknown.discard("source_landmarks")
-    # a critic's features are the one name in ``reads`` that is no attribute
-    lacking = {
-        name
-        for name in unknown
-        if not has_field(outputs, name.replace("critic.features", "critic.real_features"))
-    }
-    _check_reads("losses", losses, _read_fields(losses.values()) - lacking, None)
-
-
-def _read_fields(readers: Iterable[Any]) -> set[str]:
-    return {name for reader in readers for field in reader.reads for name in field.split("|")}
-
-
-def _unknown_fields(declared: Set[str], readers: Iterable[Any]) -> set[str]:
-    """Return those fields that are read, and of which only a forward pass can tell."""
-    unknown = set()
-    for name in _read_fields(readers) - set(declared):
-        owner, _, inner = name.partition(".")
-        is_open = (
-            inner.startswith("extra.") or owner.endswith("_landmarks") or owner == "appearance"
-        )
-        if declared is UNDECLARED or owner == "extra" or (is_open and owner in declared):
-            unknown.add(name)
-    return unknown
-
-
 def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
     """Check that every field that a metric reads is inferred.
 
     Raises:
         ConfigError: a metric reads what the pipeline does not infer.
     """
-    inferred = pipeline.infers | _undeclared_fields(pipeline, pipeline.infers)
-    inferred = inferred | _unknown_fields(pipeline.infers, metrics.values())
-    _check_reads("evaluate.metrics", metrics, inferred, None)
+    for name, metric in metrics.items():
+        if field := find_missing_field(metric, pipeline):
+            raise _unfilled_error(f"evaluate.metrics.{name}", metric, field)
 
 
 def find_missing_field(metric: Any, pipeline: Any) -> str:
     """Return a field that a metric reads and a pipeline does not infer; empty if there is none."""
-    required = (field for field in metric.reads if not field.startswith("batch."))
-    inferred = {*pipeline.infers, *_unknown_fields(pipeline.infers, [metric])}
-    return next((f for f in required if inferred.isdisjoint(f.split("|"))), "")
+    for field in metric.reads:
+        choices = field.split("|")
+        if not (field.startswith("batch.") or any(_may_infer(pipeline, c) for c in choices)):
+            return str(field)
+    return ""
 
 
-def training_fields(dataset: Any, transforms: Iterable[Any], prior: Any) -> set[str]:
-    """Return the fields that training batches will have, from the first item of the dataset."""
-    names = {"poses"} if prior is not None else set()
-    if dataset is not None:
-        import numpy as np
-
-        names |= set(dataset.sample(0, np.random.default_rng(0)))
-        if "target" in names:
-            names |= {"driving"}
-    for transform in transforms:
-        names.update(transform.fills)
-        if transform.copies == 2 and not is_shipped(type(transform)):
-            names.add("both_ways")  # it may do the work of transforms/both_ways
-    return names
+def _may_infer(pipeline: Any, name: str) -> bool:
+    """Return whether a pipeline declares a field, or only a forward pass can tell."""
+    declared = pipeline.infers
+    owner, _, inner = name.partition(".")
+    if name in declared or declared is UNDECLARED or owner == "extra":
+        return True
+    is_open = inner.startswith("extra.") or owner.endswith("_landmarks") or owner == "appearance"
+    return is_open and owner in declared
 
 
-def _undeclared_fields(pipeline: Any, filled: Set[str]) -> set[str]:
-    """Return the fields that plugin components may fill without having declared ``fills``.
-
-    If such a field stays empty, the component that reads it raises MissingFieldError.
-    """
-    outputs = (
-        ("bottleneck", "landmarks", Landmarks),
-        ("compositor", "layers", Layers),
-        ("motion", "motion", Motion),
+def _unfilled_error(key: str, component: Any, field: str) -> ConfigError:
+    owner, _, subfield = field.partition(".")
+    if owner == "batch":
+        label = f"Batch.{subfield}"
+        source = get_producer(Batch, subfield) or "a dataset or a transform"
+    else:
+        label = f"Outputs.{field}"
+        source = _find_producer(owner, subfield)
+    return ConfigError(
+        f"{key}: {type(component).__name__} reads {label}, which this config does not fill; it is "
+        f"produced by {source}. Add that component to the config, or remove '{key}'."
     )
-    undeclared = set()
-    for attribute, output, cls in outputs:
-        component = getattr(pipeline, attribute, None)
-        if (
-            component is None
-            or output not in filled
-            or type(component).__module__.startswith("components.")
-        ):
-            continue
-        if not getattr(component, "fills", ()):
-            undeclared |= {f"{output}.{field.name}" for field in fields(cls)}
-    return undeclared
-
-
-def _check_reads(
-    section: str, components: Mapping[str, Any], filled: Set[str], batch: Set[str] | None
-) -> None:
-    for name, component in components.items():
-        for field in component.reads:
-            owner, _, subfield = field.partition(".")
-            if owner == "batch":
-                if batch is None or not batch.isdisjoint(
-                    (subfield, subfield.removeprefix("extra."))
-                ):
-                    continue
-                label, source = (
-                    f"Batch.{subfield}",
-                    get_producer(Batch, subfield) or "a dataset or a transform",
-                )
-            else:
-                if not filled.isdisjoint(field.split("|")):
-                    continue
-                label, source = f"Outputs.{field}", _find_producer(owner, subfield)
-            raise ConfigError(
-                f"{section}.{name}: {type(component).__name__} reads {label}, which this config "
-                f"does not fill; it is produced by {source}. Add that component to the config, "
-                f"or remove '{section}.{name}'."
-            )
 
 
 def _find_producer(owner: str, subfield: str) -> str:

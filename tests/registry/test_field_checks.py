@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import reduce
+
 import pytest
 import torch
 
@@ -9,8 +12,9 @@ import registry
 from registry import ROLES, ConfigError, build, load_config
 from registry.build import get_slots
 from registry.contract import Outputs
-from registry.field_checks import check_losses, check_outputs
+from registry.field_checks import check_loss
 from registry.protocols import get_role, role_defaults
+from registry.testing.example_inputs import Example
 from tests.support.cases import for_each
 from tests.support.runs import start_job, write_config
 from tests.support.tiny.component_arguments import EXAMPLES
@@ -117,9 +121,11 @@ def test_a_part_where_none_belongs_is_refused():
 # what losses read
 
 
-def check_all(pipeline, losses, batch):
-    check_losses(pipeline, losses, batch)
-    check_outputs(pipeline, losses, Outputs())
+def without(container, field):
+    name, _, rest = field.replace("critic.features", "critic.real_features").partition(".")
+    if isinstance(container, dict):
+        return {key: value for key, value in container.items() if key != name}
+    return replace(container, **{name: without(getattr(container, name), rest) if rest else None})
 
 
 @for_each("name", [n for n in NAMES if n.startswith("losses/")])
@@ -128,21 +134,19 @@ def test_every_field_a_loss_reads_must_be_filled(name):
     loss = build(node_of(name))
     assert loss.reads
 
-    class Pipeline:
-        fills = frozenset(field for field in loss.reads if not field.startswith("batch."))
-
-    batch = {field.removeprefix("batch.") for field in loss.reads} | {"poses"}
-    check_losses(Pipeline, {"some": loss}, batch)
+    example = Example(node_of(name), loss)
+    outputs, batch = example.outputs(), example.batch()
+    if loss.example is not None:
+        outputs, batch = loss.example(example)
+    batch = replace(batch, both_ways=(batch.source, batch.driving))
+    check_loss("some", loss, outputs, batch)
     for field in loss.reads:
-
-        class Less:
-            fills = Pipeline.fills - {field}
-
-        rest = {name for name in batch if f"batch.{name}" != field}  # an output may share its name
+        if field.startswith("batch."):
+            inputs = outputs, without(batch, field.removeprefix("batch."))
+        else:
+            inputs = reduce(without, field.split("|"), outputs), batch
         with pytest.raises(ConfigError) as caught:
-            check_all(Less, {"some": loss}, rest)
-        if field == "batch.poses":
-            continue  # without them the pipeline does not read the prior, which is told first
+            check_loss("some", loss, *inputs)
         place = field.replace("batch.", "Batch.") if "batch." in field else f"Outputs.{field}"
         assert str(caught.value).startswith(f"losses.some: {type(loss).__name__} reads {place}, ")
         assert "it is produced by " in str(caught.value)
@@ -162,8 +166,8 @@ WRONG_RUNS = {
     ),
     "a second view, without the transform": (
         dict(losses=dict(same=dict(type="losses/equivariance_points"))),
-        "losses.same: EquivariancePoints reads Batch.warp, which this config does not fill; it is "
-        "produced by transforms/second_view.",
+        "losses.same: EquivariancePoints reads Outputs.warped_landmarks, which this config does "
+        "not fill; it is produced by transforms/second_view.",
     ),
     "a prior's critic, without data.prior": (
         dict(losses=dict(real=dict(type="losses/adversarial")), prior=None),

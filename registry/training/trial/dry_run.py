@@ -21,12 +21,11 @@ from registry.config.runner_keys import runner_settings
 from registry.config.sections import Train, parse_section
 from registry.contract import Appearance, Batch, Landmarks, MissingFieldError, need
 from registry.data.feature_cache import use_feature_cache
-from registry.data.finder_masks import FINDER_MASK_KEYS
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.evaluator import build_split_metrics
-from registry.field_checks import check_losses, check_metrics, check_outputs, training_fields
+from registry.field_checks import check_loss, check_metrics
 from registry.findings import Finding, as_finding, warn
 from registry.io import checkpoint
 from registry.ports import get_ports
@@ -161,13 +160,9 @@ class _Trial:
         module = _build_module(self.cfg)
         self.components |= {f"data.transforms.{i}": t for i, t in enumerate(module.transforms)}
         self.components |= {name: part for name, part in module.named_modules() if name}
-        fields = training_fields(self.datasets("train"), module.transforms, self.datasets("prior"))
-        fields |= self.items[0].keys() & FINDER_MASK_KEYS
         self.lacks_preparation = has_own_preparation(module.pipeline, self.datasets("train"))
-        if self.lacks_preparation:  # it may add to the items
-            reads = (name for loss in module.losses.values() for name in getattr(loss, "reads", ()))
-            fields |= {name.removeprefix("batch.") for name in reads if name.startswith("batch.")}
-        check_losses(module.pipeline, dict(module.losses.items()), fields)
+        if not module.losses:
+            raise ConfigError("losses: the section is empty. Add at least one loss.")
         self._check_pairs(module)
         check_metrics(module.pipeline, metrics)
         for name in self.settings.init:
@@ -210,7 +205,10 @@ class _Trial:
         wrapper = build_optim_wrapper(optimizer, settings, keys.get("optim_wrapper"))
         build_schedulers(keys.get("param_scheduler"), wrapper, settings.iterations)
         check = GradientCheck(module.train(), self.cfg)
-        hook = module.pipeline.register_forward_hook(partial(self._inspect_outputs, module))
+        hooks = [
+            loss.register_forward_pre_hook(partial(self._inspect_inputs, name))
+            for name, loss in module.losses.items()
+        ]
         size = min(NUM_ITEMS, settings.batch_size // settings.micro_batches)
         for start in range(0, MAX_BATCHES * size, size):
             self.arrays = collate([self.items[start + index] for index in range(size)])
@@ -222,13 +220,16 @@ class _Trial:
                 break
             for count in find_step_counts(module):  # a loss may begin late
                 count.fill_(LATE_STEP)
-        hook.remove()
+        for hook in hooks:
+            hook.remove()
         self._check_landmarks(list(check.find_idle()))
         _try_optimizer(optimizer, self.cfg)
         return [*check.describe(optimizer), *module.notes, *self._check_copying(module)]
 
-    def _inspect_outputs(self, module: TrainModule, pipeline: Any, _: Any, outputs: Any) -> None:
-        check_outputs(pipeline, dict(module.losses.items()), outputs)
+    def _inspect_inputs(self, name: str, loss: Any, inputs: tuple[Any, ...]) -> None:
+        outputs, batch = inputs
+        # a user's preparation may add to the items
+        check_loss(name, loss, outputs, None if self.lacks_preparation else batch)
         self.landmarks = getattr(outputs, "landmarks", None)
         appearance = getattr(outputs, "appearance", None)
         if isinstance(appearance, Appearance) and appearance.image is not None:
