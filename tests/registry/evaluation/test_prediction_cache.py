@@ -41,7 +41,7 @@ def test_what_was_found_before_is_not_sought_again(seen, tmp_path):
     assert sum(seen) == whole
     last = max(tmp_path.glob("*/*.npz"), key=lambda file: file.stat().st_mtime_ns)
     with np.load(last) as stored:
-        lost = len(stored["keys"])
+        lost = len(stored["xy"])
     last.unlink()  # as if interrupted there
     seen.clear()
     assert scores(tmp_path) == plain
