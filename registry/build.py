@@ -62,7 +62,7 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
             for key, value in arguments.items()
         }
         try:
-            return _construct(cls, kwargs)
+            return cls(**kwargs)
         except (KeyboardInterrupt, OptionError):
             raise
         except BaseException as error:  # a plugin's constructor may even call exit()
@@ -78,13 +78,6 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
     if isinstance(cfg, (list, tuple)):
         return type(cfg)(build(value, f"{path}[{i}]", slot) for i, value in enumerate(cfg))
     return cfg
-
-
-def _construct(cls: Any, kwargs: dict[str, Any]) -> Any:
-    """Call a constructor, which may take some arguments by position only."""
-    parameters = inspect.signature(cls).parameters.values()
-    args = [kwargs.pop(p.name, p.default) for p in parameters if p.kind is p.POSITIONAL_ONLY]
-    return cls(*args, **kwargs)
 
 
 def is_component(node: Any) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -11,7 +10,6 @@ from typing import Any
 import torch
 from mmengine.logging import MMLogger
 from mmengine.model import BaseModule, initialize
-from mmengine.registry import WEIGHT_INITIALIZERS
 from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
@@ -84,7 +82,7 @@ def init_weights(part: Any, path: str, loaded: LoadedTensors) -> None:
             initialiser has failed.
     """
     modules = list(_iter_modules(part, path))
-    pending = [(name, module) for name, module in modules if _has_init(module, name)]
+    pending = [(name, module) for name, module in modules if _has_init(module)]
     for _, module in modules if pending else ():
         if _initializes_itself(module):
             module.is_init = True  # type: ignore[assignment]
@@ -127,24 +125,10 @@ def _is_initialized(module: nn.Module) -> bool:
     return has_flag and bool(getattr(module, "is_init", False))
 
 
-def _has_init(module: nn.Module, path: str) -> bool:
+def _has_init(module: nn.Module) -> bool:
     """Return whether to initialise a module; a plain one may have an ``init_cfg`` of any form."""
-    if not hasattr(module, "init_cfg") or inspect.ismethod(module.init_cfg):
-        return False
-    if accepts(getattr(module, "init_weights", None)):
-        return True
-    nodes = _init_configs(module)
-    try:
-        for node in nodes:
-            WEIGHT_INITIALIZERS.build({k: v for k, v in node.items() if k != "override"})
-    except (AssertionError, KeyError, TypeError, ValueError):
-        message = (
-            "{path}.init_cfg is not applied, since {node} is no initialiser of mmengine. Unless "
-            "the module applies it itself, correct its type and arguments."
-        )
-        warn(Finding("unknown_initializer", message, path=path, node=dict(node)), stacklevel=2)
-        return False
-    return bool(nodes)
+    has_method = accepts(getattr(module, "init_weights", None))
+    return hasattr(module, "init_cfg") and (has_method or bool(_init_configs(module)))
 
 
 def _init_configs(module: Any) -> list[Any]:
@@ -153,11 +137,6 @@ def _init_configs(module: Any) -> list[Any]:
     nodes = node if isinstance(node, (list, tuple)) else [node]
     typed = [each for each in nodes if isinstance(each, Mapping) and "type" in each]
     return sorted(typed, key=lambda each: each["type"] == "Pretrained")
-
-
-def _get_checkpoints(module: Any) -> list[Any]:
-    """Return the files from which a module's ``init_cfg`` loads weights."""
-    return [n.get("checkpoint") for n in _init_configs(module) if n.get("type") == "Pretrained"]
 
 
 def _iter_modules(part: Any, path: str) -> Iterator[tuple[str, nn.Module]]:
@@ -184,7 +163,7 @@ def _check_pretrained(
     module: Any, path: str, reloaded: LoadedTensors, loaded: LoadedTensors
 ) -> None:
     """Raise ConfigError if a checkpoint gave a module nothing; mmengine would only log that."""
-    files = _get_checkpoints(module)
+    files = [n.get("checkpoint") for n in _init_configs(module) if n["type"] == "Pretrained"]
     if files and (names := list(module.state_dict())) and not reloaded.find(module):
         message = (
             f"{path}.init_cfg: no tensor of '{files[0]}' fits this module, whose first is "

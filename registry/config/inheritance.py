@@ -21,7 +21,7 @@ from mmengine.config import Config
 from registry import plugins
 from registry.config.edits import Edit, walk
 from registry.config.locations import SHIPPED_CONFIG_DIR, locate_base
-from registry.config.runner_keys import RUNNER_KEYS, find_conflict, keep_later_settings
+from registry.config.runner_keys import RUNNER_KEYS, keep_later_settings
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import (
     Assignment,
@@ -123,8 +123,6 @@ class ConfigFile:
             edits += [*base_edits, self._describe_edit(sections, inherited, cfg)]
         if bases:
             keep_later_settings(cfg, inherited, self._named_train_keys())
-        elif find_conflict(cfg) and (original := self._find_copied_config()):
-            keep_later_settings(cfg, original.evaluate(variables))
         return cfg
 
     def _describe_edit(
@@ -195,15 +193,6 @@ class ConfigFile:
             return [keyword.arg for keyword in node.keywords if keyword.arg]
         keys = node.keys if isinstance(node, ast.Dict) else ()
         return [str(key.value) for key in keys if isinstance(key, ast.Constant)]
-
-    def _find_copied_config(self) -> ConfigFile | None:
-        """Return the shipped config to whose unchanged text this file only appends lines."""
-        lines = read_text(self.path).splitlines()
-        for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py")):
-            shipped = read_text(file).splitlines()
-            if len(shipped) < len(lines) and lines[: len(shipped)] == shipped:
-                return self.parse(file)
-        return None
 
 
 def without_merge_marks(node: Any) -> Any:

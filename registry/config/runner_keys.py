@@ -184,15 +184,6 @@ def _remove_counterpart(cfg: dict[str, Any], key: str) -> None:
             del cfg["default_hooks"][name]
 
 
-def find_conflict(cfg: Mapping[str, Any]) -> str:
-    """Return a message if a key of ``train`` and one of mmengine set the same thing, else ''."""
-    train = _as_dict(cfg.get("train"))
-    for key, (path, _) in train_overrides(runner_settings(cfg)).items():
-        if train.get(key):
-            return f"train.{key} and {path} set the same thing. Keep only one of them."
-    return ""
-
-
 def check_runner_keys(cfg: Mapping[str, Any]) -> None:
     """Check the form of mmengine's keys; their classes are checked when they are built.
 
@@ -205,8 +196,9 @@ def check_runner_keys(cfg: Mapping[str, Any]) -> None:
     _check_optim_wrapper(settings.get("optim_wrapper", {}))
     for name, hook in settings.get("default_hooks", {}).items():
         _check_default_hook(name, hook, "param_scheduler" in settings)
-    if conflict := find_conflict(cfg):
-        raise ConfigError(conflict)
+    for key, (path, _) in train_overrides(settings).items():
+        if _as_dict(cfg.get("train")).get(key):
+            raise ConfigError(f"train.{key} and {path} set the same thing. Keep only one of them.")
 
 
 def _check_entry(key: str, node: Any, path: str) -> None:

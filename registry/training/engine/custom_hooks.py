@@ -23,7 +23,6 @@ from registry.training.engine.mmengine_classes import (
     build_class,
     registered_classes,
 )
-from registry.typecheck import get_arguments
 
 # mmengine's class -> why it and its subclasses cannot run in our loop
 UNSUPPORTED_HOOKS = {
@@ -72,10 +71,7 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
     cls = resolve(name, path, "hooks") if is_ours else stock[name]
     if not is_ours or path.startswith("custom_hooks"):
         _check_supported(cls, name, path)
-    arguments = dict(node)
-    takes_priority = "priority" in (get_arguments(cls) or ())
-    if not takes_priority:
-        arguments.pop("priority", None)
+    arguments = {key: value for key, value in node.items() if key != "priority"}
     if cls is EarlyStoppingHook and not node.get("rule"):  # mmengine guesses it from the name
         arguments["rule"] = early_stopping.metric_rule(node.get("monitor"), cfg, path)
     hook = (
@@ -85,15 +81,12 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
         raise ConfigError(f"{path}: {name} must be a subclass of mmengine.hooks.Hook.")
     if "priority" in node:
         try:
-            priority = get_priority(node["priority"])
-            if not (takes_priority and "priority" in vars(hook)):
-                hook.priority = priority
+            hook.priority = get_priority(node["priority"])
         except (KeyError, TypeError, ValueError):
-            if not takes_priority:  # else the word may mean something else to that class
-                raise ConfigError(
-                    f"{path}: priority must be a number from 0 to 100, or a name such as 'HIGH' or "
-                    f"'LOW', not {node['priority']!r}."
-                ) from None
+            raise ConfigError(
+                f"{path}: priority must be a number from 0 to 100, or a name such as 'HIGH' or "
+                f"'LOW', not {node['priority']!r}."
+            ) from None
     if isinstance(hook, EarlyStoppingHook):
         early_stopping.check_rule(hook, cfg, path)
         hook.strict = True  # a metric without data is then an error, not a warning
