@@ -79,7 +79,7 @@ class _Search(NamedTuple):
 @READERS.register_module("readers/video")
 @only_with("autocrop=True", lambda a: a.autocrop, "crop_scale")
 @only_with("annotations", lambda a: a.annotations, "predictions")
-class Video:
+class Video(Recordings):
     """One clip per tracked subject, while it is visible; without `autocrop`, one per recording.
 
     With several subjects, each clip shows one of them. ``detectors/motion`` also erases the others.
@@ -102,10 +102,8 @@ class Video:
             Semicolons separate several values, each of which may begin with ``RECORDING:``.
 
     Attributes:
-        notes: skipped files, and warnings about each recording once `clips` has reached it.
+        notes: skipped files, and warnings about each recording once all have been searched.
         left_out: the recordings that cannot be used, which the notes also name.
-        earlier_finders: by file, the finder with which a set already holds a recording.
-        earlier_crops: by file, the first frame's name and the crops (T, 4) of each of its clips.
 
     Raises:
         FileNotFoundError: there is no video or image.
@@ -122,7 +120,6 @@ class Video:
     flip_pairs = ()
     keypoint_names: tuple[str, ...] = ()
     own_recordings = True
-    _work_dir: Path | None = None  # in the set; a finder keeps its unfinished work below it
 
     def __init__(
         self,
@@ -139,9 +136,6 @@ class Video:
     ) -> None:
         self._finder = finder
         self._default_finders: dict[str, SubjectFinder] = {}
-        self.default_finder = STUDENT_FINDER
-        self.earlier_finders: dict[str, str] = {}
-        self.earlier_crops: dict[str, list[tuple[str, Array]]] = {}
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.regions = None if regions is None else _load_regions(regions, autocrop)
         self.notes: list[str] = []
@@ -234,17 +228,50 @@ class Video:
             path for path in self._skipped_files if path.resolve().with_suffix("") != label_stem
         ]
 
-    def clips(self) -> Iterator[RawClip]:
-        """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
-        self.note_skipped_files()
-        left_out = LeftOut(ValueError)
-        for number in range(len(self.recordings)):
-            yield from self._try_recording(number, left_out)
-        self._report_left_out(left_out)
+    def describe_finder(self) -> tuple[str, bool]:
+        """Return the finder's name, and whether it may load networks."""
+        if not self.autocrop:
+            return "", False
+        default = MOTION_FINDER if self.regions else self.default_finder
+        name = finder_name(self._finder or self._get_default_finder(default))
+        return name, name not in (MOTION_FINDER, FILE_FINDER)
 
-    def note_skipped_files(self) -> None:
-        """Add notes on the files of its folders that are no recordings."""
+    def iter_labels(self) -> Iterator[RawClip]:
+        """Yield each recording's name, file and labels as a clip, with their individuals' names."""
+        for number, clip in enumerate(self.recordings):
+            by_frame = self.rows[number] if self.rows else {}
+            frames = [frame for frame, rows in by_frame.items() for _ in rows]
+            rows = [row for rows in by_frame.values() for row in rows]
+            individuals = self.labels.row_individuals if self.labels is not None else ()
+            yield RecordedClip(
+                name=clip.name,
+                images=None,
+                identity=",".join(individuals[row] for row in rows),
+                **_source_fields(clip, frames),
+                **self._keypoint_fields(dict(enumerate(rows)), range(len(rows))),
+            )
+
+    def search(self, number: int, outcome: Outcome) -> Iterator[RawClip]:
+        """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
+        left_out, num_earlier = LeftOut(ValueError), len(self.notes)
+        with self.open_clips(number) as clips, left_out.trying(number, announce=False):
+            yield from clips
+        outcome.error = left_out.errors.get(str(number))
+        outcome.notes = self.notes[num_earlier:]
+        del self.notes[num_earlier:]  # `report` puts them in the order of the recordings
+
+    def report(self, outcomes: Sequence[Outcome]) -> None:
+        """Fill `notes` and `left_out`; raise the first error if all recordings have one."""
         self.notes += describe_skipped(self._skipped_files)
+        left_out = LeftOut()
+        for clip, outcome in zip(self.recordings, outcomes):
+            self.notes += outcome.notes
+            if outcome.error is not None:
+                left_out.errors[str(clip.path.absolute())] = outcome.error
+        if len(left_out.errors) == len(self.recordings):
+            left_out.raise_first()
+        self.notes += left_out.describe()
+        self.left_out.errors |= left_out.errors
 
     @contextlib.contextmanager
     def open_clips(self, number: int) -> Iterator[Iterator[RawClip]]:
@@ -258,21 +285,6 @@ class Video:
             if clip.reader is None or not self.autocrop:  # workers read these in parallel
                 cache.close()
             yield self._cut(clip, self.rows[number] if self.rows else {}, cache)
-
-    def _divide_recordings(self) -> Recordings | None:
-        """Return what `prepare` takes in place of `clips`, unless that has been overridden."""
-        return _Recordings(self) if getattr(self.clips, "__func__", None) is Video.clips else None
-
-    def _try_recording(self, number: int, left_out: LeftOut) -> Iterator[RawClip]:
-        file = _source_fields(self.recordings[number], ())["file"]
-        with self.open_clips(number) as clips, left_out.trying(file, announce=False):
-            yield from clips
-
-    def _report_left_out(self, left_out: LeftOut) -> None:
-        if len(left_out.errors) == len(self.recordings):
-            left_out.raise_first()
-        self.notes += left_out.describe()
-        self.left_out.errors |= left_out.errors
 
     def _cut(
         self, clip: Recording, rows: dict[int, list[int]], cache: FrameCache
@@ -322,7 +334,7 @@ class Video:
         if not self.autocrop:
             return [_Search(Subjects(), sum(1 for _ in read()))]
         fps = _get_fps(clip)
-        file = _source_fields(clip, ())["file"]
+        file = str(clip.path.absolute())
         earlier = self.earlier_finders.get(file)
         if earlier and earlier != MOTION_FINDER and file in self.earlier_crops and not self.regions:
             return [_recall_search(clip, self.earlier_crops[file], earlier, sum(1 for _ in read()))]
@@ -335,7 +347,7 @@ class Video:
         if not searches:
             path = clip.path if clip.is_on_disk else None
             footage = Footage(read, fps, self.crop_scale, self._selections.get(clip.path), path)
-            footage.work_dir = self._work_dir and self._work_dir / _digest_search(clip, footage)
+            footage.work_dir = self.work_dir and self.work_dir / _digest_search(clip, footage)
             with contextlib.closing(footage):
                 subjects, camera = find_subjects(finder, footage), footage.camera
                 # These take longer than a student, and a background can do without them.
@@ -475,54 +487,6 @@ class Video:
                     self.labels.visible[rows[frame]],
                 )
         return {"xy": xy, "visible": visible}
-
-
-class _Recordings(Recordings):
-    def __init__(self, reader: Video) -> None:
-        self.reader = reader
-
-    def __len__(self) -> int:
-        return len(self.reader.recordings)
-
-    def describe_finder(self) -> tuple[str, bool]:
-        reader = self.reader
-        if not reader.autocrop:
-            return "", False
-        default = MOTION_FINDER if reader.regions else reader.default_finder
-        finder = reader._finder or reader._get_default_finder(default)
-        name = finder_name(finder)
-        return name, name not in (MOTION_FINDER, FILE_FINDER)
-
-    def labels(self, number: int) -> RawClip:
-        clip, labels = self.reader.recordings[number], self.reader.labels
-        by_frame = self.reader.rows[number] if self.reader.rows else {}
-        frames = [frame for frame, rows in by_frame.items() for _ in rows]
-        rows = [row for rows in by_frame.values() for row in rows]
-        individuals = [] if labels is None else [labels.row_individuals[row] for row in rows]
-        return RecordedClip(
-            name=clip.name,
-            images=None,
-            identity=",".join(individuals),
-            **_source_fields(clip, frames),
-            **self.reader._keypoint_fields(dict(enumerate(rows)), range(len(rows))),
-        )
-
-    def search(self, number: int, outcome: Outcome) -> Iterator[RawClip]:
-        left_out = LeftOut(ValueError)
-        num_earlier = len(self.reader.notes)
-        yield from self.reader._try_recording(number, left_out)
-        outcome.error = next(iter(left_out.errors.values()), None)
-        outcome.notes = self.reader.notes[num_earlier:]
-        del self.reader.notes[num_earlier:]  # `report` puts them in the order of the recordings
-
-    def report(self, outcomes: Sequence[Outcome]) -> None:
-        self.reader.note_skipped_files()
-        left_out = LeftOut()
-        for clip, outcome in zip(self.reader.recordings, outcomes):
-            self.reader.notes += outcome.notes
-            if outcome.error is not None:
-                left_out.errors[_source_fields(clip, ())["file"]] = outcome.error
-        self.reader._report_left_out(left_out)
 
 
 def _recall_search(

@@ -6,19 +6,23 @@ import contextlib
 import shutil
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import cache, partial
+from pathlib import Path
 from typing import Any
 
+from components.data.media.recording import Recording
 from components.data.store.encode import EncodedClip
+from components.data.tracking.subjects.find import STUDENT_FINDER
 from components.data.tracking.subjects.network_use import ANNOUNCING_FINDERS, until_network
 from registry.findings import Finding, collect_findings, format_line
 from registry.raw import RawClip
 from registry.runtime.progress import write_line
 from registry.runtime.workers import count_fitting_workers, map_ahead, open_pool
+from registry.type_aliases import Array
 
 # of a worker, with and without networks
 NETWORK_BYTES, SEARCH_BYTES = 1536 * 2**20, 512 * 2**20
@@ -48,18 +52,35 @@ class Outcome:
 
 
 class Recordings(ABC):
-    """The recordings of a reader, which can be searched in any order and in any process."""
+    """A reader whose recordings can be searched in any order and in any process.
 
-    @abstractmethod
-    def __len__(self) -> int: ...
+    Attributes:
+        default_finder: the finder for recordings that the set does not hold yet.
+        earlier_finders: by file, the finder with which the set already holds a recording.
+        earlier_crops: by file, the first frame's name and the crops (T, 4) of each of its clips.
+        work_dir: in the set; a finder keeps its unfinished work below it.
+    """
+
+    default_finder = STUDENT_FINDER
+    earlier_finders: Mapping[str, str] = {}
+    earlier_crops: Mapping[str, list[tuple[str, Array]]] = {}
+    work_dir: Path | None = None
+    recordings: list[Recording]
+
+    def clips(self) -> Iterator[RawClip]:
+        """Yield the clips of one recording after the other."""
+        outcomes = [Outcome() for _ in self.recordings]
+        for number, outcome in enumerate(outcomes):
+            yield from self.search(number, outcome)
+        self.report(outcomes)
 
     @abstractmethod
     def describe_finder(self) -> tuple[str, bool]:
         """Return the finder's name, and whether it may load networks."""
 
     @abstractmethod
-    def labels(self, number: int) -> RawClip:
-        """Return a recording's name, file and labels as a clip, with their individuals' names."""
+    def iter_labels(self) -> Iterator[RawClip]:
+        """Yield each recording's name, file and labels as a clip, with their individuals' names."""
 
     @abstractmethod
     def search(self, number: int, outcome: Outcome) -> Iterator[RawClip]:
@@ -67,7 +88,7 @@ class Recordings(ABC):
 
     @abstractmethod
     def report(self, outcomes: Sequence[Outcome]) -> None:
-        """Give the reader the outcomes of all recordings; raise an error if all have one."""
+        """Take the outcomes of all recordings; raise an error if all have one."""
 
 
 def search_and_encode(recordings: Recordings, encode: Encoder, number: int) -> Outcome:

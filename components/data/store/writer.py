@@ -47,7 +47,6 @@ from registry.io.atomic import translate_disk_errors
 from registry.io.folders import claim_folder
 from registry.io.provenance import RELEASE
 from registry.migrations.sets import FORMER_FINDERS, adopt_searches
-from registry.optional_methods import find_method
 from registry.raw import RawClip
 from registry.runtime.progress import progress_bar, track_progress, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
@@ -116,10 +115,11 @@ def prepare(
     spool_dir, suffix = out.absolute() / SPOOL_DIR, ".png" if reader.lossless else ".jpg"
     encode = partial(encode_clip, size=size, fit=fit, suffix=suffix, spool_dir=spool_dir)
     rank, world_size = init_work_sharing(launcher)
-    divide = find_method(reader, "_divide_recordings")
-    recordings: Recordings | None = divide() if divide else None
+    # a subclass may have overridden `clips`
+    is_divisible = getattr(reader.clips, "__func__", None) is Recordings.clips
+    recordings: Recordings | None = reader if is_divisible else None
     if recordings:
-        reader._work_dir = out.absolute() / WORK_DIR
+        recordings.work_dir = out.absolute() / WORK_DIR
     if rank:
         if recordings:
             _share_default_finder(reader, world_size)
@@ -141,7 +141,7 @@ def prepare(
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
-            if hasattr(reader, "earlier_finders"):
+            if isinstance(reader, Recordings):
                 _recall_crops(reader, database)
             if recordings and world_size > 1:
                 _share_default_finder(reader, world_size)
@@ -209,7 +209,7 @@ def _add_recordings(
 ) -> list[tuple[RawClip, list[str]]]:
     """Commit each unfinished recording; return the labels and notes of those searched again."""
     database = comparison.database
-    labels = [recordings.labels(number) for number in range(len(recordings))]
+    labels = list(recordings.iter_labels())
     recalled = [comparison.recall(each) for each in labels]
     outcomes = [Outcome(notes or []) for notes in recalled]
     pending = [number for number, notes in enumerate(recalled) if notes is None]

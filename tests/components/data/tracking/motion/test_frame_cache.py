@@ -71,7 +71,11 @@ def test_gray_frames_give_the_crops_of_their_three_channels(monkeypatch):
     frames = film(LENGTH)
     frames[30:] //= 2  # the light changes
     gray = find_by_motion(lambda: iter(frames[..., 0]), 25.0)
-    for module in ("detectors.motion", "data.motion.foreground", "data.motion.frame_cache"):
+    for module in (
+        "detectors.motion",
+        "data.tracking.motion.foreground",
+        "data.tracking.motion.frame_cache",
+    ):
         monkeypatch.setattr(f"components.{module}.squeeze_gray", lambda image: image)
     color = find_by_motion(lambda: iter(frames), 25.0)
     np.testing.assert_array_equal(gray.tracks[0].crops, color.tracks[0].crops)
