@@ -185,7 +185,7 @@ def prepare(
             _add_search(arguments, **to_plain(search))
         raw = inputs[0] if len(inputs) == 1 else inputs
         with use_named_device(device and str(device)):
-            built = build({"type": f"readers/{reader}", "raw": raw, **arguments}, reader, "readers")
+            built = _build_reader(reader, {"raw": raw, **arguments})
             if masks is not None:  # so that the set notices when they change
                 origin["masks"] = _digest_masks(Path(masks))
             result = writer.prepare(
@@ -210,6 +210,17 @@ def prepare(
         for line in prepared.summary:
             write_line(line)
     return prepared
+
+
+def _build_reader(name: str, arguments: dict[str, Any]) -> Any:
+    """Build a reader; what it finds wrong with the user's files is said without a config path."""
+    try:
+        return build({"type": f"readers/{name}", **arguments}, name, "readers")
+    except ConfigError as error:
+        cause = error.__cause__
+        if isinstance(cause, (ValueError, OSError)) and str(error).startswith(f"{name}: "):
+            raise ConfigError(str(cause).removeprefix(f"readers/{name}: ")) from cause
+        raise
 
 
 def _list_inputs(source: Any, reader: str) -> list[str]:

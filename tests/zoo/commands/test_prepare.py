@@ -42,6 +42,16 @@ def test_a_dataset_is_prepared_and_checked(release, tmp_path, monkeypatch, capsy
     assert out.endswith("no errors\n")
 
 
+def test_an_error_about_a_label_file_begins_with_the_file(tmp_path, capsys):
+    video, labels = tmp_path / "clip.mp4", tmp_path / "labels.csv"
+    write_video(video, np.zeros((3, 16, 16, 3), np.uint8), 25)
+    labels.write_text("file,nose_x,nose_y\n")
+    args = ("--set", f"annotations={labels}", "--out", tmp_path / "set")
+    code, _, error = run_cli(capsys, "prepare", "video", video, *args)
+    assert code
+    assert f"error: '{labels}'" in error
+
+
 def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
     shutil.copytree(prepared("penn_action"), tmp_path / "set")
     with closing(sqlite3.connect(tmp_path / "set" / STORE_FILE)) as database, database:
