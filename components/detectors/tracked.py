@@ -225,5 +225,7 @@ def describe_choice(
 
 def _describe_candidate(candidate: Candidate, is_taken: bool) -> str:
     x, y = box_centers(candidate.box)
-    text = f"#{candidate.number} {candidate.label} at {x:.0f},{y:.0f}@{candidate.frame}"
+    # The detector knows few classes, and calls a camel a horse.
+    guess = "" if candidate.label == UNKNOWN else f" looking like '{candidate.label}'"
+    text = f"#{candidate.number} at {x:.0f},{y:.0f}@{candidate.frame}{guess}"
     return f"{text} (taken)" if is_taken else text

@@ -18,6 +18,7 @@ from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks, write_names
 from components.visualization.text import title_strip
+from registry.subjects import UNKNOWN
 from registry.wording import format_count
 
 NUM_COLUMNS, NUM_ROWS = 8, 4
@@ -81,7 +82,8 @@ def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
         window = window_around(box_centers(box).tolist(), (side, side))
         tile, _ = fit_image(frame, TILE_SIZE, crop=window)
         taken = " (this)" if each["number"] == own_number else ""
-        write_names(tile, [(f"{each['number']} {each['label']}{taken}", [3, 11])])
+        guess = "" if each["label"] == UNKNOWN else f" {each['label']}?"
+        write_names(tile, [(f"{each['number']}{guess}{taken}", [3, 11])])
         tiles.append(tile)
     if recording.reader is not None:
         recording.reader.close()

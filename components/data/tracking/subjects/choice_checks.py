@@ -54,8 +54,8 @@ def describe_unlearned(tracks: Sequence[SubjectTrack], selection: Selection) -> 
     learned = selection.learned_labels
     if learned and (others := [track for track in tracks if track.label not in learned]):
         message = (
-            "the model has learned a subject {learned}, but the one in {places} is {taken}. "
-            "{subject_hint}"
+            "the model has learned a subject that the detector takes for {learned}, but it takes "
+            "the one in {places} for {taken}. {subject_hint}"
         )
         values = {
             "learned": _name_classes(learned),
@@ -83,8 +83,6 @@ def describe_unclear_choice(selection: Selection, reason: str) -> Finding:
 
 
 def _name_classes(labels: Sequence[str]) -> str:
-    """Return words such as "of the class 'dog' or of no known class"."""
-    names = (
-        "of no known class" if each == UNKNOWN else f"of the class '{each}'" for each in labels
-    )
+    """Return words such as "'dog' or none of its classes"."""
+    names = ("none of its classes" if each == UNKNOWN else f"'{each}'" for each in labels)
     return " or ".join(sorted(set(names)))

@@ -150,6 +150,7 @@ def test_a_chosen_subject_without_a_clip_is_named(stand_ins):
     notes = {note.code: note for note in found.notes}
     assert [track.subject for track in found.tracks] == [1]
     assert notes["several_subjects"].count("(taken)") == 1
+    assert "looking like 'dog' (taken)" in notes["several_subjects"]
     assert notes["brief_subject"].values["number"] == 2
 
 
