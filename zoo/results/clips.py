@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 from PIL import Image
@@ -15,7 +16,6 @@ from components.data.media.video import MAX_PLAYBACK_FPS
 from components.data.media.video_writer import (
     TRANSPARENT_SUFFIXES,
     write_gif,
-    write_transparent_video,
     write_video,
 )
 from components.visualization.images import write_png
@@ -107,9 +107,8 @@ def _save(
         write_gif(path, frames, fps, note=OVERLAY_NOTE)
     elif suffix in TRANSPARENT_SUFFIXES:
         times = _find_uneven_times(tracks, fps)
-        write_transparent_video(
-            path, frames, fps, pixel_aspect_ratio=aspect, times=times, note=OVERLAY_NOTE
-        )
+        options: dict[str, Any] = {"times": times, "transparent": True}
+        write_video(path, frames, fps, pixel_aspect_ratio=aspect, note=OVERLAY_NOTE, **options)
     else:
         write_video(
             path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER, note=OVERLAY_NOTE

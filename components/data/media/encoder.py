@@ -23,8 +23,10 @@ _BT709, _BT601 = 1, 6  # Source: ITU-T H.273
 _SAMPLE_RATE = 48_000  # in Hz; AAC allows only some
 _CLOCK_RATE = 90_000  # in Hz, for frames at uneven times; MPEG's usual one
 _MAX_OVERLAP_S = 0.1  # of two frames of sound, whose times are rounded or jitter
-# By suffix: the codec, its pixel format and its options.
-_RGBA_CODECS = {
+
+Codec = tuple[str, str, dict[str, str]]  # its name, its pixel format and its options
+
+_RGBA_CODECS: dict[str, Codec] = {
     ".webm": (
         "libvpx-vp9",
         "yuva420p",
@@ -34,29 +36,34 @@ _RGBA_CODECS = {
 }
 
 
-def encode_h264(
+def choose_codec(path: Path, transparent: bool, quantizer: int | None) -> Codec:
+    """Return H.264, or the codec with an alpha channel that suits the suffix."""
+    if transparent:
+        return _RGBA_CODECS[path.suffix.lower()]
+    options = {"preset": "ultrafast"} | ({} if quantizer is None else {"qp": str(quantizer)})
+    return "libx264", "yuv420p", options
+
+
+def encode_video(
     path: Path,
     frames: Iterable[Pixels],
     fps: float,
+    codec: Codec,
     sound: str | os.PathLike[str] | None,
     pixel_aspect_ratio: float,
-    times: Iterable[float] | None = None,
-    quantizer: int | None = None,
-    comment: str | None = None,
+    times: Iterable[float] | None,
+    comment: str | None,
 ) -> None:
-    """Write frames (H, W, 3) into the container that the suffix names; see `write_video`.
+    """Write frames into the container that the suffix names; see `write_video`.
 
     Raises:
         av.FFmpegError: the file cannot be written.
         OSError: the container cannot hold H.264, or `sound` is not a video.
     """
-    options = {"preset": "ultrafast"} | ({} if quantizer is None else {"qp": str(quantizer)})
     with contextlib.ExitStack() as stack:
         try:
             output = stack.enter_context(av.open(f"file:{path.absolute()}", "w"))
-            stream = _add_video_stream(
-                output, fps, pixel_aspect_ratio, "libx264", "yuv420p", options
-            )
+            stream = _add_video_stream(output, fps, pixel_aspect_ratio, *codec)
             tracks = [_encode_video(stream, frames, times)]
         except ValueError as error:
             raise OSError(f"cannot write H.264 into a '{path.suffix}' file. Use .mp4.") from error
@@ -72,30 +79,6 @@ def encode_h264(
         # `merge` starts every track, and so completes its stream, before the header is written.
         for packet in heapq.merge(*tracks, key=lambda packet: packet.dts * packet.time_base):
             output.mux(packet)
-
-
-def encode_rgba(
-    path: Path,
-    frames: Iterable[Pixels],
-    fps: float,
-    pixel_aspect_ratio: float,
-    times: Iterable[float] | None,
-    comment: str | None = None,
-) -> None:
-    """Write frames (H, W, 4) with their alpha channel; see `write_transparent_video`."""
-    with av.open(f"file:{path.absolute()}", "w") as output:
-        if comment is not None:
-            output.metadata["comment"] = comment
-        codec = _RGBA_CODECS[path.suffix.lower()]
-        stream = _add_video_stream(output, fps, pixel_aspect_ratio, *codec)
-        ticks = _start_clock(stream, times)
-        for index, image in enumerate(frames):
-            if not index:
-                stream.codec_context.height, stream.codec_context.width = image.shape[:2]
-            frame = av.VideoFrame.from_ndarray(image, "rgba")
-            frame.pts = next(ticks)
-            output.mux(stream.encode(frame))
-        output.mux(stream.encode(None))
 
 
 def _add_video_stream(
@@ -133,10 +116,13 @@ def _encode_video(
 ) -> Iterator[Any]:
     ticks = _start_clock(stream, times)
     for index, image in enumerate(frames):
-        height, width = (side // 2 * 2 for side in image.shape[:2])
+        if stream.codec_context.pix_fmt == "yuv420p":
+            height, width = (side // 2 * 2 for side in image.shape[:2])
+            frame = av.VideoFrame.from_numpy_buffer(_to_yuv420(image[:height, :width]), "yuv420p")
+        else:
+            frame = av.VideoFrame.from_ndarray(image, "rgba")
         if not index:
-            stream.codec_context.width, stream.codec_context.height = width, height
-        frame = av.VideoFrame.from_numpy_buffer(_to_yuv420(image[:height, :width]), "yuv420p")
+            stream.codec_context.width, stream.codec_context.height = frame.width, frame.height
         frame.pts = next(ticks)
         yield from stream.encode(frame)
     yield from stream.encode(None)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import operator
 import sys
 
+import numpy as np
+
 END = sys.maxsize  # the stop of a part that lasts as long as its recording
 
 
@@ -36,6 +38,12 @@ def to_part(frames: slice | range | None) -> range | None:
 def limit(part: range | None, length: int) -> range:
     """Return the numbers that a part has in a recording of this length."""
     return range(length) if part is None else range(part.start, min(part.stop, length), part.step)
+
+
+def spread(numbers: range, count: int) -> list[int]:
+    """Return up to ``count`` of the numbers, evenly spaced from the first to the last."""
+    rows = np.linspace(0, len(numbers) - 1, min(count, len(numbers))).round()
+    return [numbers[int(row)] for row in rows]
 
 
 def check_not_empty(part: range | None, length: int, recording: object) -> None:

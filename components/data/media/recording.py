@@ -19,7 +19,7 @@ from components.data.media.frame import Frame
 from components.data.media.frame_iterators import list_images
 from components.data.media.image_stack import ImageStack
 from components.data.media.images import Pixels, image_size, read_frame, read_image
-from components.data.media.part import END, check_not_empty, limit
+from components.data.media.part import END, check_not_empty, limit, spread
 from components.data.media.resize import fit_affine
 from components.data.media.skipped_files import report_skipped
 from components.data.media.transparency import Colour, read_on
@@ -213,10 +213,10 @@ class Recording:
         """Return up to ``count`` frames from all over its part, without a full pass."""
         if self.reader is not None:
             return [Frame(image) for image in self.reader.sample(count, self.part)]
-        frames, indices = [], limit(self.part, len(self._indices))
-        for row in np.linspace(0, len(indices) - 1, min(count, len(indices))).round():
+        frames = []
+        for t in spread(limit(self.part, len(self._indices)), count):
             with contextlib.suppress(OSError):  # the pass over all frames reports it
-                frames.append(Frame(self.read(indices[int(row)])))
+                frames.append(Frame(self.read(t)))
         return frames
 
     def iter_readable(self) -> Iterator[Pixels]:

@@ -20,6 +20,7 @@ from components.data.media.files import (
 )
 from components.data.media.grayscale import expand_gray
 from components.data.media.images import Pixels
+from components.data.media.part import END, spread
 from components.data.media.seeking import FrameCursor, checksum
 from components.data.media.tiff import TIFF_SIGNATURES
 from components.data.media.tiff_decoder import TiffDecoder
@@ -91,8 +92,8 @@ class VideoReader:
 
     def iter_gray_or_rgb(self) -> Iterator[Pixels]:
         """Yield all frames, as (H, W) where `skip_color_if_gray` applies and else as (H, W, 3)."""
-        decoder, checksums = self._open(), array("I")
-        for image in map(self._converter(decoder), self._iter_pass(decoder)):
+        checksums = array("I")
+        for image in self.iter_part(range(END)):
             checksums.append(checksum(image))
             yield image
         self._checksums = checksums
@@ -125,7 +126,11 @@ class VideoReader:
                 return
         if not times_ms:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
-        self.finish_pass(times_ms, has_failed=decoder.has_failed)
+        self._times_ms = times_ms
+        expected, decoded = decoder.stated_length, len(times_ms)
+        if not self.missing and (decoder.has_failed or decoder.has_missing_frames(times_ms)):
+            count = f"{decoded} of {expected}" if expected > decoded else f"only {decoded}"
+            self._report_damage(max(expected - decoded, 1), count)
 
     def read_first_rgba(self) -> Pixels | None:
         """Return the first frame as (H, W, 4) uint8 if reading drops its alpha channel."""
@@ -142,20 +147,6 @@ class VideoReader:
                 self._luma_only, self._checksums = True, None
                 self.close()
 
-    def finish_pass(self, times_ms: array[float], *, has_failed: bool = False) -> None:
-        """Record the times of all decoded frames; set `missing` and warn once if some are lost.
-
-        Args:
-            times_ms: presentation time of each decoded frame.
-            has_failed: whether the decoder rejected a frame.
-        """
-        self._times_ms = times_ms
-        decoder = self._open()
-        expected, decoded = decoder.stated_length, len(times_ms)
-        if not self.missing and (has_failed or decoder.has_missing_frames(times_ms)):
-            count = f"{decoded} of {expected}" if expected > decoded else f"only {decoded}"
-            self._report_damage(max(expected - decoded, 1), count)
-
     def _report_damage(self, missing: int, count: str) -> None:
         is_known, self.missing = bool(self.missing), max(self.missing, missing)
         if self.warn and not is_known:
@@ -163,7 +154,7 @@ class VideoReader:
                 "'{path}' is damaged or cut short: {count} frames could be read. If you can, copy "
                 "or download it again."
             )
-            warn(Finding("damaged_video", message, path=self.path, count=count), stacklevel=5)
+            warn(Finding("damaged_video", message, path=self.path, count=count), stacklevel=4)
 
     def timestamps(self, times_ms: Sequence[float] | None = None) -> NDArray[np.float64] | None:
         """Return the time of each frame (T,) in seconds from the first, from the container.
@@ -176,11 +167,12 @@ class VideoReader:
         Returns:
             None if the source has no times, as raw H.264 or MJPEG streams and TIFF stacks.
         """
-        if not self._open().has_times:
+        decoder = self._open()
+        if not decoder.has_times:
             return None
         if times_ms is None and self._times_ms is None:
             self._get_checksums()
-        return clean_timestamps(times_ms or self._times_ms or (), self._header_fps())
+        return clean_timestamps(times_ms or self._times_ms or (), decoder.fps or None)
 
     @property
     def native_fps(self) -> float | None:
@@ -260,9 +252,8 @@ class VideoReader:
         """
 
         def choose(length: int) -> list[int]:
-            first, stop = (0, length) if part is None else (part.start, min(part.stop, length))
-            indices = np.linspace(first, stop - 1, min(count, max(stop - first, 0))).round()
-            return [max(int(index) - SAMPLE_LEAD_FRAMES, 0) for index in indices]
+            numbers = range(length) if part is None else range(length)[part.start : part.stop]
+            return [max(number - SAMPLE_LEAD_FRAMES, 0) for number in spread(numbers, count)]
 
         decoder = self._open()
         return [expand_gray(self._converter(decoder)(frame)) for frame in decoder.sample(choose)]
@@ -287,20 +278,6 @@ class VideoReader:
     def close(self) -> None:
         """Close the file; the next use opens it again."""
         self._cursor = None
-
-    def _header_fps(self) -> float | None:
-        decoder = self._open()
-        return decoder.fps if decoder.has_times and decoder.fps else None
-
-    def _iter_pass(self, decoder: VideoDecoder | TiffDecoder) -> Iterator[Any]:
-        """Yield all frames as the decoder gives them, and then finish the pass."""
-        times_ms = array("d")
-        for time_ms, frame in decoder.decode():
-            times_ms.append(time_ms)
-            yield frame
-        if not times_ms:
-            raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
-        self.finish_pass(times_ms, has_failed=decoder.has_failed)
 
     def _get_checksums(self) -> array[int]:
         if self._checksums is None:

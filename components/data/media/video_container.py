@@ -183,13 +183,6 @@ def is_length_confirmed(path: Path) -> bool:
         return end_s >= last_s - slack_s
 
 
-def is_truncated(path: Path) -> bool:
-    """Return whether a video ends within its data or before its index says. It reads all of it."""
-    if read_signature(path).startswith(b"GIF8"):
-        return not gif.has_trailer(path)
-    return find_ending(path) is Ending.CUT_SHORT or scan_packets(path).is_truncated
-
-
 def has_missing_frames(path: Path, expected: int, fps: float, times_ms: Sequence[float]) -> bool:
     """Return whether fewer frames were decoded than an intact file would have given.
 
@@ -201,7 +194,7 @@ def has_missing_frames(path: Path, expected: int, fps: float, times_ms: Sequence
     """
     decoded = len(times_ms)
     if read_signature(path).startswith(b"GIF8"):  # FFmpeg counts only the frames that it reaches
-        return is_truncated(path) or len(gif.read_delays(path)) > decoded
+        return not gif.has_trailer(path) or len(gif.read_delays(path)) > decoded
     steps = np.diff(times_ms, prepend=times_ms[0]) * fps / 1000  # in frame periods
     is_regular = np.abs(steps - np.round(steps)) < 0.1
     has_long_gap = is_regular.mean() > 0.9 and np.max(steps) > MAX_GAP_FRAMES

@@ -37,6 +37,7 @@ def write_video(
     quantizer: int | None = None,
     synthetic: bool = False,
     note: str | None = None,
+    transparent: bool = False,
 ) -> None:
     """Write RGB frames as H.264, which browsers, phones and presentation software can play.
 
@@ -54,6 +55,8 @@ def write_video(
             chooses one for each frame, which takes longer.
         synthetic: say in the file's comment that a model drew the frames.
         note: the comment otherwise.
+        transparent: write frames (H, W, 4) RGBA instead, at their full size, as VP9 in a .webm
+            file or as ProRes 4444 in a .mov file.
 
     Raises:
         ValueError: there are no frames, or they differ in size.
@@ -62,39 +65,13 @@ def write_video(
     # PyAV is loaded only for videos: its libraries can disturb OpenCV's windows and cameras.
     from av import FFmpegError
 
-    from components.data.media.encoder import encode_h264
+    from components.data.media.encoder import choose_codec, encode_video
 
     frames, comment = _check_frames(path, frames), NOTE if synthetic else note
     with atomic_write(path) as temporary:
         try:
-            encode_h264(
-                temporary, frames, fps, sound, pixel_aspect_ratio, times, quantizer, comment
-            )
-        except FFmpegError as error:
-            raise OSError(f"cannot write '{path}': {error.strerror}") from error
-
-
-def write_transparent_video(
-    path: str | os.PathLike[str],
-    frames: Iterable[Pixels],
-    fps: float,
-    *,
-    pixel_aspect_ratio: float = 1.0,
-    times: Times | None = None,
-    note: str | None = None,
-) -> None:
-    """Write frames (H, W, 4) uint8 RGBA as VP9 in a .webm file, or ProRes 4444 in a .mov file.
-
-    The other arguments and the errors are those of `write_video`.
-    """
-    from av import FFmpegError
-
-    from components.data.media.encoder import encode_rgba
-
-    frames = _check_frames(path, frames)
-    with atomic_write(path) as temporary:
-        try:
-            encode_rgba(temporary, frames, fps, pixel_aspect_ratio, times, note)
+            codec = choose_codec(temporary, transparent, quantizer)
+            encode_video(temporary, frames, fps, codec, sound, pixel_aspect_ratio, times, comment)
         except FFmpegError as error:
             raise OSError(f"cannot write '{path}': {error.strerror}") from error
 
