@@ -238,6 +238,7 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
         with open_with_pillow(path) as image:
             width, height = image.size
             transposed = image.getexif().get(_EXIF_ORIENTATION, 1) >= 5  # 5 to 8 swap the axes
+            transposed &= image.format != "TIFF"  # Pillow has swapped these already
     except PILLOW_ERRORS as error:
         raise DamagedFileError(UNDECODABLE_MESSAGE.format(path)) from error
     return (height, width) if transposed else (width, height)

@@ -249,3 +249,11 @@ def test_a_hole_in_a_transport_stream_is_damage(tmp_path):
     reader = VideoReader(path, warn=False)
     assert len(reader) + reader.missing == 80
     assert reader.missing > 5
+
+
+@pytest.mark.parametrize("suffix", [".jpg", ".png", ".tif"])
+def test_the_size_of_a_turned_photograph_is_that_of_its_pixels(suffix, tmp_path):
+    exif, file = Image.Exif(), tmp_path / f"turned{suffix}"
+    exif[0x0112] = 6  # a quarter turn
+    Image.new("RGB", (30, 20)).save(file, exif=exif)
+    assert image_size(file) == read_image(file).shape[1::-1] == (20, 30)
