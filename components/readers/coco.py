@@ -33,7 +33,8 @@ class COCO:
         title="COCO keypoints",
         origin="cocodataset.org, or any program that writes this format",
         licence="that of the images",
-        layout="a COCO file of keypoints, or an export of CVAT or Label Studio, and its images",
+        layout="a COCO file of keypoints, or an export of CVAT, Label Studio or imglab, "
+        "and its images",
     )
     flip_pairs = ()
 

@@ -11,6 +11,7 @@ COMPONENTS: dict[str, str] = {
     "compositors/dense_motion": "motions/dense_motion",
     "compositors/monkeynet_motion": "motions/monkeynet",
     "pipelines/centernet": "detectors/centernet",
+    "readers/imglab": "readers/coco",
     "transforms/tps_gaussian": "warps/tps_gaussian",
     "transforms/tps_l1": "warps/tps_l1",
     "transforms/tps_solved": "warps/tps_solved",

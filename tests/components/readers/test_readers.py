@@ -319,7 +319,7 @@ def test_a_pickle_that_would_run_code_is_refused(tmp_path):
 @pytest.mark.parametrize("name", ["coco", "imglab"])
 def test_objects_are_cut_out_of_photographs(name, release, tmp_path):
     file = {"coco": "person_keypoints.json", "imglab": "faces.xml"}[name]
-    reader = READERS.get(f"readers/{name}")(raw=str(release(name) / file))
+    reader = READERS.get("readers/coco")(raw=str(release(name) / file))
     done = prepare(reader, tmp_path / name, origin={}, image_size=32)
     assert (done.frames, done.skipped) == ({"coco": 13, "imglab": 2}[name], [])
     found = FrameStore(tmp_path / name, 32)
@@ -339,7 +339,7 @@ def test_every_reader_says_what_it_needs():
 
 def test_an_empty_folder_is_answered_with_the_origin(tmp_path):
     for name in READERS.built_in():  # the docs' example of a plugin may be known, too
-        if name in ("readers/coco", "readers/imglab"):  # a file, not a folder
+        if name == "readers/coco":  # a file, not a folder
             continue
         with pytest.raises(FileNotFoundError) as caught:
             list(READERS.get(name)(raw=str(tmp_path)).clips())

@@ -70,7 +70,7 @@ RELEASES = sorted(
     for file in (ROOT / "tests/support/readers").glob("[!_]*.py")
     if (ROOT / f"components/readers/{file.name}").is_file()
 )
-FILE = {"coco": "/person_keypoints.json", "imglab": "/faces.xml", "sleap": "/flies.slp"}
+FILE = {"coco": "/person_keypoints.json", "sleap": "/flies.slp"}
 # One row per component: constructor arguments for registry.check, small enough for a CPU.
 EXAMPLES = {
     "bottlenecks/affine": dict(num_landmarks=3),

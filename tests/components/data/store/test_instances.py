@@ -72,9 +72,10 @@ def test_a_recording_keeps_every_instance(root, layout):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("reader", ["coco", "imglab", "yolo", "sleap"])
-def test_a_reader_of_crops_keeps_every_instance(root, reader):
-    assert_has_all_instances(prepared(root / "set", reader, write_labels(root, reader)[0]))
+@pytest.mark.parametrize("kind", ["coco", "imglab", "yolo", "sleap"])
+def test_a_reader_of_crops_keeps_every_instance(root, kind):
+    reader = "coco" if kind == "imglab" else kind
+    assert_has_all_instances(prepared(root / "set", reader, write_labels(root, kind)[0]))
 
 
 @pytest.mark.parametrize("autocrop", [True, False])
