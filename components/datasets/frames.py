@@ -1,4 +1,4 @@
-"""Frames of clips: of a prepared set, or of videos, folders of images and film strips."""
+"""Frames of clips: of a prepared set, or of videos and folders of images."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Frames(MapStyleDataset):
 
     `root` is a set made by `keypoint-zoo prepare`, a video, or a folder in which every folder that
     holds images is a clip and every video is a clip. Frames of files are resized once and kept in
-    memory if all of them fit into `cache_mb`: videos and strips when the dataset is built (only
+    memory if all of them fit into `cache_mb`: videos when the dataset is built (only
     then is their length known), images at first use. Damaged files are named and left out.
 
     Args:
@@ -63,10 +63,9 @@ class Frames(MapStyleDataset):
         annotations: a label file of any format; its paths may have more or fewer parent folders
             than those below `root`; frames of a video are named `video/000012`, those of a
             prepared set `<clip>/<frame>`.
-        strip: each image holds the square frames of a clip side by side. This and the following
-            arguments up to `flip_pairs` apply to files; a prepared set fixes them when it is made.
         fit: "stretch", "pad" or "crop" to that size; `components/data/media/resize.py` maps
-            points back.
+            points back. This and the following arguments up to `flip_pairs` apply to files; a
+            prepared set fixes them when it is made.
         crop: (left, top, width, height) in original pixels, inside the image, cut out of every
             frame first.
         clip_columns: columns of a CSV `annotations` that identify the clip of an image, such as
@@ -107,7 +106,6 @@ class Frames(MapStyleDataset):
         fold: tuple[int, int] | None = None,
         exclude_fold: tuple[int, int] | None = None,
         half: Literal["first", "second"] | None = None,
-        strip: bool = False,
         fit: str = "stretch",
         crop: Crop | None = None,
         annotations: str | None = None,
@@ -139,7 +137,6 @@ class Frames(MapStyleDataset):
         self.random_target = pair == "random"
         min_frames = 2 if pair == "clip" else 1
         file_options: dict[str, Any] = {
-            "strip": strip,
             "crop": crop,
             "clip_columns": clip_columns,
             "edges": edges,

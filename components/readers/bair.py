@@ -16,7 +16,7 @@ import numpy as np
 
 from components.data.binary.encodings import masked_crc32c, read_varint
 from components.data.media.files import natural_sort_key
-from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
+from components.data.sources.train_test_videos import LAYOUT, find_split_videos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -70,7 +70,7 @@ class BAIR:
         }
         self.videos = None
         if not any(self.files.values()) and not any(self.folders.values()):
-            self.videos = SplitVideos(str(self.root), "bair", self.about.origin)
+            self.videos = find_split_videos(str(self.root), self.about)
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/traj_0_to_255/1`` ..., counted from 1 as by convert_bair.py."""

@@ -20,7 +20,6 @@ class Fashion(SplitVideoReader):
     Source: fomm sec 4
     """
 
-    _name = "fashion"
     about = About(
         title="Fashion videos (DwNet)",
         origin="vision.cs.ubc.ca/datasets/fashion",

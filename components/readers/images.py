@@ -42,7 +42,7 @@ class Images:
 
     def __init__(self, *, raw: str) -> None:
         skipped: list[Path] = []
-        self._clips = find_clips(Path(raw), False, skipped, left_out := LeftOut(OSError))
+        self._clips = find_clips(Path(raw), skipped, left_out := LeftOut(OSError))
         make_names_unique(self._clips)
         self.notes = [*describe_skipped(skipped), *left_out.describe()]
 

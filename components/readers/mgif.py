@@ -20,7 +20,6 @@ class MGif(SplitVideoReader):
     Source: fomm sec 4
     """
 
-    _name = "mgif"
     about = About(
         title="MGIF (moving GIFs)",
         origin="github.com/AliaksandrSiarohin/first-order-model, under data",

@@ -20,7 +20,6 @@ class Nemo(SplitVideoReader):
     Source: monkeynet sec 4; fomm sec 4
     """
 
-    _name = "nemo"
     about = About(
         title="UvA-NEMO smiles",
         origin="www.uva-nemo.org, on request; cut as in github.com/AliaksandrSiarohin/monkey-net",

@@ -20,7 +20,6 @@ class Taichi(SplitVideoReader):
     Source: fomm sec 4
     """
 
-    _name = "taichi"
     about = About(
         title="Tai-Chi-HD",
         origin="github.com/AliaksandrSiarohin/video-preprocessing: a list of YouTube videos, and a "

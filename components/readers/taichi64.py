@@ -20,7 +20,6 @@ class Taichi64(SplitVideoReader):
     Source: monkeynet sec 4
     """
 
-    _name = "taichi64"
     about = About(
         title="Tai-Chi of MoCoGAN",
         origin="the authors of MoCoGAN (github.com/sergeytulyakov/mocogan), on request",

@@ -150,7 +150,7 @@ class Video(Recordings):
             if not path.exists():
                 raise FileNotFoundError(f"readers/video: there is no '{path}'.")
             with left_out.trying(path, announce=False):
-                self.recordings += find_clips(path, False, self._skipped_files, left_out)
+                self.recordings += find_clips(path, self._skipped_files, left_out)
         if not self.recordings:
             left_out.raise_first()
         self._select_subjects(subject)

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from components.data.media.files import is_video, natural_sort_key
-from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
+from components.data.sources.train_test_videos import LAYOUT, find_split_videos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -49,7 +49,7 @@ class Vox:
                 lines = path.read_text(encoding="utf-8").split()
                 self.test_persons |= {Path(line).parts[0] for line in lines}
         else:
-            self.videos = SplitVideos(raw, "vox", self.about.origin)
+            self.videos = find_split_videos(raw, self.about)
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/id10001#7w0IBEWc9Qw#000993#001143`` ..., or ``<Name>/<video>/<track>``."""

@@ -105,6 +105,11 @@ def _migrate_poses(node: Node) -> Node:
     return {key: value for key, value in node.items() if (key, value) not in no_filter.items()}
 
 
+def _migrate_frames(node: Node) -> Node:
+    """Drop ``strip: false``; the readers of datasets in that layout take images of strips."""
+    return {key: value for key, value in node.items() if (key, value) != ("strip", False)}
+
+
 def _migrate_motion_transfer(node: Node) -> Node:
     """Read ``through_critic: null``, which packages of 0.1.0 hold, as false."""
     return {**node, "through_critic": False} if node.get("through_critic", False) is None else node
@@ -112,6 +117,7 @@ def _migrate_motion_transfer(node: Node) -> Node:
 
 # Changes that are more than a rename: registered name -> a function of its node.
 ADAPTERS: dict[str, Callable[[Node], Node]] = {
+    "datasets/frames": _migrate_frames,
     "datasets/poses": _migrate_poses,
     "pipelines/motion_transfer": _migrate_motion_transfer,
 }

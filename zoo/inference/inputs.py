@@ -85,7 +85,7 @@ def _list_nested(folder: Path) -> list[Path]:
     """Return the recordings in and below a folder, as ``prepare video`` finds them."""
     skipped, left_out = list[Path](), LeftOut(OSError)
     try:
-        paths = [clip.path for clip in find_clips(folder, False, skipped, left_out)]
+        paths = [clip.path for clip in find_clips(folder, skipped, left_out)]
     except OSError:  # opening it gives the reason
         return _list_videos(folder)
     if paths != [folder]:  # which names them when it is opened

@@ -1,4 +1,4 @@
-"""Frames of a video, of folders of images or clips, or of film strips, with their annotations."""
+"""Frames of a video or of folders of images or clips, with their annotations."""
 
 from __future__ import annotations
 
@@ -68,7 +68,6 @@ class FileFrames:
         shortest: int,
         include: Sequence[str],
         exclude: Sequence[str],
-        strip: bool,
         fit: str,
         crop: Crop | None,
         annotations: str | None,
@@ -84,7 +83,7 @@ class FileFrames:
         clips = (
             clips_from_table(root, annotations, clip_columns)
             if annotations and clip_columns
-            else find_clips(root, strip, left_out=left_out)
+            else find_clips(root, left_out=left_out)
         )
         if not (annotations and clip_columns):  # or the table has chosen the files
             tables = [Path(annotations), root / Path(annotations).name] if annotations else []
@@ -231,7 +230,7 @@ class FileFrames:
         return fit_image(image, self._image_size, self._fit, self._crop)[0]
 
     def list_files(self) -> list[Path]:
-        """Return the video, the strip or the images of each clip."""
+        """Return the video or the images of each clip."""
         return [file for clip in self._clips for file in clip.files]
 
     def describe_framing(self) -> Framing:

@@ -5,12 +5,10 @@ from __future__ import annotations
 import contextlib
 import os
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-
-import numpy as np
 
 from components.data.formats.csv_tables import read_rows
 from components.data.formats.text import native_name
@@ -21,7 +19,6 @@ from components.data.media.files import (
     is_video,
     natural_sort_key,
 )
-from components.data.media.images import read_image
 from components.data.media.own_results import is_own_result, may_be_own_file
 from components.data.media.recording import Recording
 from components.data.media.skipped_files import describe_skipped
@@ -30,36 +27,12 @@ from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
 from registry.io.folders import LeftOut
 from registry.raw import RawClip
-from registry.type_aliases import Array
 
 # audio, photographs, cameras' previews and incomplete copies, which use the containers of videos
 NOT_RECORDING_SUFFIXES = (
     *(".m4a", ".mka", ".wma", ".heic", ".heif", ".avif", ".cr3"),
     *(".lrv", ".lrf", ".part", ".crdownload", ".bak"),
 )
-
-
-class FilmStrip(Recording):
-    """One image that holds all frames side by side, each square, as those of the MGif dataset."""
-
-    def __init__(self, path: Path, name: str | None = None) -> None:
-        super().__init__(path, [], name=name)
-        self.reader = None
-
-    def __iter__(self) -> Iterator[Array]:
-        image = read_image(self.path)
-        height, width = image.shape[:2]
-        if width % height:
-            raise ValueError(
-                f"'{self.path}' ({width} x {height} pixels) is not a row of "
-                "square frames. Use strip=False for ordinary images."
-            )
-        yield from np.split(image, width // height, axis=1)
-
-    def read(self, t: int) -> Array:
-        """Return frame `t`, (H, W, 3) uint8 RGB."""
-        image = read_image(self.path)
-        return image[:, t * len(image) : (t + 1) * len(image)]
 
 
 def frame_path(recording: Recording, t: int) -> Path:
@@ -100,10 +73,7 @@ class RecordedClip(RawClip):
 
 
 def find_clips(
-    root: Path,
-    strip: bool = False,
-    skipped: list[Path] | None = None,
-    left_out: LeftOut | None = None,
+    root: Path, skipped: list[Path] | None = None, left_out: LeftOut | None = None
 ) -> list[Recording]:
     """Return the clips at `root` in natural order.
 
@@ -113,7 +83,6 @@ def find_clips(
 
     Args:
         root: a file or a folder.
-        strip: every image is a clip, with its frames side by side.
         skipped: if given, files with other suffixes are examined too: those that begin like a
             video are clips, and the rest are appended to this list.
         left_out: if given, it takes the errors of a folder's empty or unreadable videos.
@@ -122,12 +91,10 @@ def find_clips(
         FileNotFoundError: no image or video was found.
     """
     if root.is_file():
-        if strip:
-            return [FilmStrip(root)]
         is_one_image = is_single_image(root)
         return [Recording(root.parent, [root], name=root.stem) if is_one_image else Recording(root)]
     left_out = left_out or LeftOut()
-    walk = partial(_walk, root, strip, skipped is not None, left_out)
+    walk = partial(_walk, root, skipped is not None, left_out)
     clips, others = walk(takes_results=False)
     if not clips and any(map(is_own_result, others)):
         clips, others = walk(takes_results=True)
@@ -146,7 +113,7 @@ def find_clips(
 
 
 def _walk(
-    root: Path, strip: bool, examine_content: bool, left_out: LeftOut, *, takes_results: bool
+    root: Path, examine_content: bool, left_out: LeftOut, *, takes_results: bool
 ) -> tuple[list[Recording], list[Path]]:
     """Return the clips in and below a folder, and the files and folders that are passed over."""
     clips: list[Recording] = []
@@ -158,13 +125,12 @@ def _walk(
         subfolders[:] = [name for name in subfolders if name in wanted]
         images = []
         for path in (Path(folder, file) for file in sorted(files) if file in wanted):
-            is_image_file = is_image(path)
-            if is_image_file and not strip:
+            if is_image(path):
                 images.append(path)
-            elif is_image_file or (not strip and _is_recording(path, examine_content)):
+            elif _is_recording(path, examine_content):
                 name = path.relative_to(root).with_suffix("").as_posix()
                 with left_out.trying(path, announce=False):
-                    clips.append(FilmStrip(path, name) if strip else Recording(path, [], name=name))
+                    clips.append(Recording(path, [], name=name))
             else:
                 others.append(path)
         if images:

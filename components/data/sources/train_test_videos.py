@@ -12,7 +12,7 @@ import numpy as np
 
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.sources.find_clips import FilmStrip
+from components.data.media.images import read_image
 from registry.raw import About, RawClip
 
 LAYOUT = (
@@ -21,50 +21,40 @@ LAYOUT = (
 )
 
 
-class SplitVideos:
-    """One clip per video; its identity is the name up to the first "#".
+def find_split_videos(raw: str, about: About) -> list[RawClip]:
+    """Return one clip per video; its identity is the name up to the first "#".
 
     Args:
         raw: folder with train and test, or with the videos themselves: then a random fifth of the
             identities is the test set.
-        name: of the reader, for errors.
-        origin: where to get the data, for errors.
+        about: the dataset, for errors.
     """
-
-    def __init__(self, raw: str, name: str, origin: str) -> None:
-        root = Path(raw)
-        splits = {split: _list_videos(root / split) for split in ("train", "test")}
-        if not any(splits.values()):
-            splits = _split_by_identity(_list_videos(root))
-        self.parts = splits
-        if not any(splits.values()):
-            raise FileNotFoundError(
-                f"readers/{name}: no video in '{raw}/train' or '{raw}'. Put {LAYOUT}. {origin}"
-            )
-
-    def __iter__(self) -> Iterator[RawClip]:
-        for split, videos in self.parts.items():
-            for path in videos:
-                name = path.name if path.is_dir() else path.stem
-                yield RawClip(
-                    name=f"{split}/{name}",
-                    images=partial(iter_clip_frames, path),
-                    split=split,
-                    identity=name.partition("#")[0],
-                    file=path.relative_to(path.parents[1]).as_posix(),
-                )
+    splits = {split: _list_videos(Path(raw, split)) for split in ("train", "test")}
+    if not any(splits.values()):
+        splits = _split_by_identity(_list_videos(Path(raw)))
+    if not any(splits.values()):
+        raise FileNotFoundError(
+            f"no video of {about.title} in '{raw}/train' or '{raw}'. Put {LAYOUT}. {about.origin}"
+        )
+    clips = []
+    for split, videos in splits.items():
+        for path in videos:
+            name = path.name if path.is_dir() else path.stem
+            file = path.relative_to(path.parents[1]).as_posix()
+            images = partial(iter_clip_frames, path)
+            clips.append(RawClip(f"{split}/{name}", images, split, name.partition("#")[0], file))
+    return clips
 
 
 class SplitVideoReader:
-    """Base of a reader of `SplitVideos` without keypoints; ``_name`` is its name for errors."""
+    """Base of a reader of such videos without keypoints."""
 
-    _name: str
     about: About
     keypoint_names = edges = flip_pairs = ()
     image_size = 256
 
     def __init__(self, *, raw: str) -> None:
-        self.videos = SplitVideos(raw, self._name, self.about.origin)
+        self.videos = find_split_videos(raw, self.about)
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/<video>`` ..., then ``test/<video>`` ..."""
@@ -79,10 +69,15 @@ def iter_clip_frames(path: Path) -> Iterator[np.ndarray | Exception]:
 
 
 def _iter_strip(path: Path) -> Iterator[np.ndarray | Exception]:
-    try:
-        yield from FilmStrip(path)
-    except (OSError, ValueError) as error:
-        yield error
+    """Yield the square frames that an image holds side by side."""
+    [image] = iter_images([path], read_image)
+    if isinstance(image, Exception):
+        yield image
+    elif image.shape[1] % len(image):
+        size = f"{image.shape[1]} x {len(image)} pixels"
+        yield ValueError(f"'{path}' ({size}) is not a row of square frames.")
+    else:
+        yield from np.split(image, image.shape[1] // len(image), axis=1)
 
 
 def _list_videos(folder: Path) -> list[Path]:

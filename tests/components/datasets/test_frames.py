@@ -127,22 +127,6 @@ def test_cache_reads_each_image_once(clips):
     assert [where(item["target"]) for item in before] == [where(item["target"]) for item in after]
 
 
-def test_strips(tmp_path):
-    for clip, length in ((10, 4), (20, 2)):
-        save(tmp_path / f"clip{clip}.png", np.hstack([picture(clip, t) for t in range(length)]))
-    for cache_mb in (1, 0):
-        ds = Frames(root=str(tmp_path), image_size=8, strip=True, cache_mb=cache_mb)
-        names = [(item["name"], where(item["target"])) for item in all_samples(ds)]
-        assert names == [(f"clip10/{t:06d}", (10, t)) for t in range(4)] + [
-            (f"clip20/{t:06d}", (20, t)) for t in range(2)
-        ]
-    save(tmp_path / "odd.png", np.zeros((8, 20, 3), np.uint8))
-    with pytest.raises(
-        ValueError, match=r"odd\.png' \(20 x 8 pixels\) is not a row of square frames"
-    ):
-        Frames(root=str(tmp_path), image_size=8, strip=True)
-
-
 @pytest.fixture
 def videos(tmp_path):
     for name, length in (("a", 6), ("b", 9)):
