@@ -151,11 +151,12 @@ class FlowPairs(MapStyleDataset):
     def _compute_flow(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
         if not callable(self._flow):
             return dis_flow(target, source)
-        from components.data.tracking.motion.array_flow import (
-            estimate_flow,  # lazy: this imports torch
-        )
+        import torch  # slow to import, and DIS does without it
 
-        return estimate_flow(self._flow, target, source)
+        with torch.no_grad():
+            images = (torch.tensor(each).movedim(-1, 0)[None] / 255 for each in (target, source))
+            flow: NDArray[np.float32] = self._flow(*images)[0].movedim(0, -1).contiguous().numpy()
+        return flow
 
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the target's keypoints (J, 2), or None."""

@@ -17,7 +17,6 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.media.grayscale import expand_gray
 from registry.type_aliases import Array
 
 INDEX = "index.json"
@@ -162,74 +161,6 @@ def read_index(folder: Path) -> dict[str, Any] | None:
             "folder."
         ) from error
     return index
-
-
-def compute_flow(
-    images: Array, pairs: Array, estimate: Callable[[Array, Array], Any], stride: int
-) -> Array:
-    """Return the flow of frames to their partners as stored in a cache; 0 without a partner.
-
-    Args:
-        images: (N, H, W, 3).
-        pairs: (n, gaps, 2) positions of frame and partner in `images`; negative for a missing
-            partner.
-        estimate: function of two (P, H, W, 3) that returns P of (H, W, 2).
-        stride: see `downsample_flow`.
-
-    Shapes: (n, gaps, H / stride, W / stride, 2) float16
-    """
-    has_partner = pairs[..., 1] >= 0
-    target, source = images[pairs[has_partner].T]
-    size = [side // stride for side in images.shape[1:3]]
-    flow = np.zeros((*pairs.shape[:2], *size, 2), np.float16)
-    flow[has_partner] = [downsample_flow(field, stride) for field in estimate(target, source)]
-    return flow
-
-
-def dis_flow_batch(targets: Array, sources: Array) -> list[Array]:
-    """Return `dis_flow` of each pair."""
-    return [dis_flow(target, source) for target, source in zip(targets, sources)]
-
-
-class FrameChunks:
-    """Consecutive frames of a clip with all their partners, each frame read once.
-
-    Args:
-        pairs: a datasets/flow_pairs.
-        gaps: distances of the partners.
-        chunks: clip, first frame and end frame (exclusive) of each.
-        estimate: passed to `compute_flow`; None returns images and positions instead.
-    """
-
-    def __init__(
-        self,
-        pairs: Any,
-        gaps: Sequence[int],
-        chunks: Sequence[tuple[int, int, int]],
-        estimate: Callable[[Array, Array], Any] | None,
-    ) -> None:
-        self.pairs, self.gaps, self.chunks, self.estimate = pairs, gaps, chunks, estimate
-
-    def __len__(self) -> int:
-        return len(self.chunks)
-
-    def __getitem__(self, index: int) -> Any:
-        """Return the flow of a chunk, or (images, pairs) for `compute_flow`."""
-        clip, start, stop = self.chunks[index]
-        frames = self.pairs.clips[clip][1]
-        frame_pairs = [
-            [(t, partner_frame(t, len(frames), gap)) for gap in self.gaps]
-            for t in range(start, stop)
-        ]
-        needed = sorted({t for row in frame_pairs for pair in row for t in pair if t is not None})
-        images = np.stack([expand_gray(self.pairs.frame_dataset.image(frames[t])) for t in needed])
-        position_of = {t: position for position, t in enumerate(needed)} | {None: -1}
-        positions = np.array(
-            [[[position_of[t] for t in pair] for pair in row] for row in frame_pairs]
-        )
-        if self.estimate is None:
-            return images, positions
-        return compute_flow(images, positions, self.estimate, self.pairs.stride)
 
 
 class FlowCache:

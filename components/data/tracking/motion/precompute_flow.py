@@ -6,6 +6,7 @@ import hashlib
 import json
 import shutil
 from collections.abc import Callable, Iterator, Mapping
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -13,13 +14,14 @@ import numpy as np
 import torch
 from torch.utils.data import DataLoader
 
+from components.data.media.grayscale import expand_gray
 from components.data.tracking.motion.optical_flow import (
     INDEX,
-    FrameChunks,
     cache_difference,
     clip_file,
-    compute_flow,
-    dis_flow_batch,
+    dis_flow,
+    downsample_flow,
+    partner_frame,
     read_index,
 )
 from components.layers.pretrained.raft import Raft
@@ -32,6 +34,7 @@ from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_folder
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar
+from registry.type_aliases import Array
 
 CHUNK_FRAMES = 16  # frames of one clip that are read together
 
@@ -155,47 +158,48 @@ def build_estimator(
     net.to(select_device(device))
 
     @torch.no_grad()
-    def estimate(targets: Any, sources: Any) -> Iterator[Any]:
-        net_device = next(net.buffers()).device
-        for start in range(0, len(targets), CHUNK_FRAMES):
-            pair = [
-                torch.from_numpy(images[start : start + CHUNK_FRAMES]).to(net_device).movedim(-1, 1)
-                / 255
-                for images in (targets, sources)
-            ]
-            yield from net(*pair).movedim(1, -1).cpu().numpy()
+    def estimate(pairs: list[tuple[Array, Array]]) -> Iterator[Any]:
+        for start in range(0, len(pairs), CHUNK_FRAMES):
+            images = torch.from_numpy(np.stack(pairs[start : start + CHUNK_FRAMES], axis=1))
+            targets, sources = images.to(next(net.buffers()).device).movedim(-1, 2) / 255
+            yield from net(targets, sources).movedim(1, -1).cpu().numpy()
 
     return f"{name} {digest.hexdigest()[:16]}", estimate
 
 
 def iter_flow_chunks(
-    pairs: Any,
-    gaps: list[int],
-    clips: list[int],
-    estimate: Callable[..., Any] | None,
-    workers: int,
-) -> Iterator[Any]:
-    """Yield the flow chunk by chunk; loader workers read the frames and compute DIS."""
+    pairs: Any, gaps: list[int], clips: list[int], estimate: Callable[..., Any] | None, workers: int
+) -> Iterator[Array]:
+    """Yield the flow (n, gaps, h, w, 2) of each chunk's frames; it is 0 without a partner."""
     lengths = {clip: len(pairs.clips[clip][1]) for clip in clips}
-    chunks = [
-        (clip, start, min(start + CHUNK_FRAMES, length))
+    chunks: Any = [
+        (clip, range(start, min(start + CHUNK_FRAMES, length)))
         for clip, length in lengths.items()
         for start in range(0, length, CHUNK_FRAMES)
     ]
-    source: Any = FrameChunks(pairs, gaps, chunks, None if estimate else dis_flow_batch)
-    for chunk in DataLoader(
-        source,
-        batch_size=None,
-        num_workers=workers,
-        collate_fn=identity_collate,
-        worker_init_fn=init_worker,
+    read: Any = partial(_read_chunk, pairs, gaps, estimate is None)
+    for has_partner, items in DataLoader(
+        chunks, batch_size=None, num_workers=workers, collate_fn=read, worker_init_fn=init_worker
     ):
-        yield compute_flow(chunk[0], chunk[1], estimate, pairs.stride) if estimate else chunk
+        if estimate:
+            items = [downsample_flow(field, pairs.stride) for field in estimate(items)]
+        flow = np.zeros((*has_partner.shape, *pairs.description["size"], 2), np.float16)
+        flow[has_partner] = np.reshape(items, (-1, *flow.shape[2:]))
+        yield flow
 
 
-def identity_collate(chunk: Any) -> Any:
-    """Return what a loader worker read, without converting it to tensors."""
-    return chunk
+def _read_chunk(
+    pairs: Any, gaps: list[int], uses_dis: bool, chunk: tuple[int, range]
+) -> tuple[Array, list[Any]]:
+    """Return where frames have a partner (n, gaps), and each pair's images or its flow by DIS."""
+    clip, times = chunk
+    frames = pairs.clips[clip][1]
+    read = cache(lambda t: expand_gray(pairs.frame_dataset.image(frames[t])))
+    partners = [(t, partner_frame(t, len(frames), gap)) for t in times for gap in gaps]
+    items: list[Any] = [(read(t), read(other)) for t, other in partners if other is not None]
+    if uses_dis:  # here, in a loader worker
+        items = [downsample_flow(dis_flow(*images), pairs.stride) for images in items]
+    return np.reshape([other is not None for _, other in partners], (-1, len(gaps))), items
 
 
 def check_disk_space(

@@ -16,8 +16,8 @@ from safetensors.torch import save_file
 from torchvision.models import _api
 from torchvision.models.optical_flow import raft_large, raft_small
 
-import components.data.tracking.motion.optical_flow
 import registry
+from components.data.tracking.motion import precompute_flow
 from components.data.tracking.motion.optical_flow import dis_flow, downsample_flow, partner_frame
 from components.datasets.flow_pairs import FlowPairs
 from components.datasets.puppets import Puppets
@@ -577,7 +577,7 @@ def test_prepare_resumes_where_it_was_stopped(prepare, monkeypatch):
             raise KeyboardInterrupt
         return dis_flow(target, source)
 
-    monkeypatch.setattr(components.data.tracking.motion.optical_flow, "dis_flow", interrupted)
+    monkeypatch.setattr(precompute_flow, "dis_flow", interrupted)
     done = prepare()
     assert done.returncode == 130
     assert done.stderr.endswith(
@@ -591,7 +591,7 @@ def test_prepare_resumes_where_it_was_stopped(prepare, monkeypatch):
     with pytest.raises(ConfigError, match=r"'flow' lacks the optical flow of 2 of 3 .* as 'b'"):
         pairs_of()
     before = Path("flow/000000.npy").stat().st_mtime_ns
-    monkeypatch.setattr(components.data.tracking.motion.optical_flow, "dis_flow", dis_flow)
+    monkeypatch.setattr(precompute_flow, "dis_flow", dis_flow)
     done = prepare()
     assert done.returncode == 0
     assert done.stderr.startswith("flow: 2 of 3 clips to do, 8 frames")
