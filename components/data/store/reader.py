@@ -43,6 +43,7 @@ from components.data.store.database import (
     decode_points,
     is_prepared,
     prepare_hint,
+    read_about,
 )
 from components.data.store.subject_tables import decode_mask
 from components.data.tracking.motion.background import Background
@@ -54,7 +55,7 @@ from components.data.tracking.subjects.find import (
 )
 from registry.framing import SUBJECT_KEY, Framing
 from registry.image_size import ImageSize, as_pair
-from registry.migrations.sets import UNNAMED_FINDER, UNRECORDED_SUPERVISION, migrate_about
+from registry.migrations.sets import UNNAMED_FINDER, UNRECORDED_SUPERVISION
 from registry.runtime import shell
 from registry.subjects import UNKNOWN
 from registry.type_aliases import Array
@@ -114,8 +115,7 @@ class FrameStore:
         self._pid = -1
         self._image_cache: dict[int, Array] = {}  # images by number
         self._row_cache: dict[tuple[str, int], tuple[Any, ...]] = {}  # their names, crops, points
-        rows = self._query("SELECT key, value FROM about")
-        self.about = migrate_about({key: json.loads(value) for key, value in rows})
+        self.about = read_about(self._connect())
         if not self.about.get("complete"):
             raise ValueError(INCOMPLETE_MESSAGE.format(root))
         self.keypoint_names = tuple(self.about["names"])
@@ -269,19 +269,17 @@ class FrameStore:
     def __getstate__(self) -> dict[str, Any]:
         return {**self.__dict__, "_database": None, "_image_cache": {}, "_row_cache": {}}
 
-    def __del__(self) -> None:
-        database = getattr(self, "_database", None)
-        if database is not None and self._pid == os.getpid():
-            database.close()
-
     def keep(self, clips: Array) -> None:
         """Restrict the store to the clips at these positions."""
         self._clips, self.lengths = self._clips[clips], self.lengths[clips]
 
-    def _query(self, query: str, values: Sequence[Any] = ()) -> Iterator[tuple[Any, ...]]:
+    def _connect(self) -> sqlite3.Connection:
         if self._database is None or self._pid != os.getpid():  # not shared after a fork
             self._database, self._pid = connect(self.root), os.getpid()
-        return self._database.execute(query, values)
+        return self._database
+
+    def _query(self, query: str, values: Sequence[Any] = ()) -> Iterator[tuple[Any, ...]]:
+        return self._connect().execute(query, values)
 
     def _frame_row(self, columns: str, clip: int, t: int) -> tuple[Any, ...]:
         number = int(self._clips["first"][clip]) + t
