@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.penn_300w import FACE_EDGES, FACE_FLIPS, FACE_NAMES, read_pts_file
+from components.data.formats.pts import FACE_EDGES, FACE_FLIPS, FACE_NAMES, read_pts_file
 from components.data.media.boxes import squares_around
 from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_images

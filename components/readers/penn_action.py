@@ -4,17 +4,38 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.penn_300w import PENN_ACTION, read_penn_action_clip
+from components.data.formats.labels import (
+    MISSING,
+    OCCLUDED,
+    VISIBLE,
+)
 from components.data.media.boxes import to_squares
 from components.data.media.files import natural_sort_key
 from components.data.media.frame_iterators import iter_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
+
+PENN_ACTION = (
+    "head",
+    "left_shoulder",
+    "right_shoulder",
+    "left_elbow",
+    "right_elbow",
+    "left_wrist",
+    "right_wrist",
+    "left_hip",
+    "right_hip",
+    "left_knee",
+    "right_knee",
+    "left_ankle",
+    "right_ankle",
+)
 
 
 @READERS.register_module("readers/penn_action")
@@ -71,22 +92,42 @@ class PennAction:
         """Yield ``jumping_jacks/0623`` ..."""
         train_counts: Counter[str] = Counter()
         for label in self.labels:
-            video = read_penn_action_clip(label)
-            if self.actions and video.action not in self.actions:
+            action, view, clip = self._read(label)
+            if action not in (self.actions or [action]) or view not in (self.views or [view]):
                 continue
-            if self.views and video.view not in self.views:
-                continue
-            train_counts[video.action] += video.train
-            is_prior = video.train and train_counts[video.action] % 2 == 0
-            files = [self.frames / label.stem / f"{t + 1:06d}.jpg" for t in range(len(video.xy))]
-            yield RawClip(
-                name=f"{video.action}/{label.stem}",
-                images=partial(iter_images, files) if self.frames.is_dir() else None,
-                split="prior" if is_prior else "train" if video.train else "test",
-                identity=label.stem,
-                file=f"frames/{label.stem}",
-                frames=[file.stem for file in files],
-                boxes=to_squares(video.boxes),
-                xy=np.where(video.visible[..., None] > 0, video.xy, np.nan),
-                visible=video.visible,
-            )
+            train_counts[action] += clip.split == "train"
+            is_prior = clip.split == "train" and train_counts[action] % 2 == 0
+            yield replace(clip, split="prior") if is_prior else clip
+
+    def _read(self, label: Path) -> tuple[str, str, RawClip]:
+        """Return the action, the view and the clip of a label file, whose pixels count from 1."""
+        from scipy.io import loadmat  # slow to import
+        from scipy.io.matlab import MatReadError
+
+        try:
+            mat = loadmat(label)
+            # some files store small unsigned integers, which would overflow below
+            points = np.stack([mat["x"], mat["y"]], -1).astype(np.float64)
+            is_visible = mat["visibility"].astype(bool)
+            action, view = str(mat["action"][0]), str(mat["pose"][0])
+            corners = mat["bbox"].astype(np.float64).reshape(-1, 4) - 1
+            is_train = int(mat["train"].astype(int).ravel()[0]) == 1
+        except (KeyError, ValueError, IndexError, NotImplementedError, MatReadError) as error:
+            raise ValueError(f"'{label}' is not a Penn Action label file ({error}).") from error
+        placed = (points > 1).any(-1)  # the others are left in the top left corner
+        visible = np.where(is_visible, VISIBLE, np.where(placed, OCCLUDED, MISSING))
+        # some videos have fewer boxes than frames: the last one stays
+        corners = corners[np.minimum(np.arange(len(points)), len(corners) - 1)]
+        files = [self.frames / label.stem / f"{t + 1:06d}.jpg" for t in range(len(points))]
+        clip = RawClip(
+            name=f"{action}/{label.stem}",
+            images=partial(iter_images, files) if self.frames.is_dir() else None,
+            split="train" if is_train else "test",
+            identity=label.stem,
+            file=f"frames/{label.stem}",
+            frames=[file.stem for file in files],
+            boxes=to_squares(np.hstack((corners[:, :2], corners[:, 2:] - corners[:, :2]))),
+            xy=np.where(visible[..., None] > 0, points - 1, np.nan),
+            visible=visible,
+        )
+        return action, view, clip

@@ -18,8 +18,8 @@ from components.data.formats.labels import Labels
 from components.data.formats.landmark_dumps import is_landmark_dump, read_landmark_dump
 from components.data.formats.npz import read_npz
 from components.data.formats.nwb import read_nwb
-from components.data.formats.penn_300w import read_pts
 from components.data.formats.pose_tables import read_pose_table
+from components.data.formats.pts import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
 from components.data.formats.stand_ins import hide_stand_ins
 from components.data.formats.text import read_text

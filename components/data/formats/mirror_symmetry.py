@@ -11,7 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.layouts import CLEARLY_SHORTER, FACE, measure_misfit
-from components.data.formats.penn_300w import FACE_FLIPS, FACE_NAMES
+from components.data.formats.pts import FACE_FLIPS, FACE_NAMES
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 
 MAX_POSES = 20  # the cost is quadratic: every pose is compared with every other

@@ -1,17 +1,16 @@
-"""Annotations in memory, their round trips, size limits, and Penn Action and .pts labels."""
+"""Annotations in memory, their round trips, size limits, and .pts labels."""
 
 import json
 from dataclasses import replace
 
 import numpy as np
 import pytest
-import scipy.io
 
 from components.data.formats import limits
 from components.data.formats.coco import read_coco, write_coco
 from components.data.formats.csv_tables import read_table, write_csv
 from components.data.formats.labels import keypoint_indices, make_labels
-from components.data.formats.penn_300w import read_penn_action_clip, read_pts
+from components.data.formats.pts import read_pts
 
 
 @pytest.mark.parametrize("read", [read_table, read_coco, read_pts])
@@ -67,51 +66,6 @@ def test_keypoints_by_name_or_position():
     for wrong in ("ear", 2, -1):
         with pytest.raises(ValueError, match=r"no keypoint .* among these 2: nose, tail"):
             keypoint_indices(("nose", "tail"), (wrong,))
-
-
-def penn_action(path, frames, action, view, dtype):
-    x = np.tile(np.arange(13, dtype=dtype) + 10, (frames, 1))
-    visibility = np.ones((frames, 13), np.uint8)
-    visibility[:, 0] = visibility[:, 1] = 0
-    x[:, 1] = 1  # never placed
-    y = np.where(x == 1, 1, x + 100).astype(dtype)
-    scipy.io.savemat(
-        path,
-        {
-            "x": x,
-            "y": y,
-            "visibility": visibility,
-            "action": action,
-            "pose": view,
-            "train": 1,
-            "bbox": np.zeros((frames, 4)),
-            "nframes": np.uint8(frames),
-            "dimensions": np.array([[270, 480, frames]], np.uint16),
-        },
-    )
-
-
-def test_penn_action(tmp_path):
-    penn_action(tmp_path / "0002.mat", 5, "jumping_jacks", "front", np.float64)
-    penn_action(tmp_path / "0010.mat", 2, "bowl", "left", np.uint8)
-    for file, length, about in (
-        ("0002", 5, ("jumping_jacks", "front")),
-        ("0010", 2, ("bowl", "left")),
-    ):
-        found = read_penn_action_clip(tmp_path / f"{file}.mat")
-        assert (found.action, found.view) == about
-        np.testing.assert_array_equal(found.xy[:, 0], [[9, 109]] * length)  # 1-based 10, 110
-        np.testing.assert_array_equal(found.visible[:, :3], [[1, 0, 2]] * length)
-        assert found.size == (480, 270)
-
-
-def test_broken_penn_action(tmp_path):
-    scipy.io.savemat(tmp_path / "1.mat", {"x": [1]})
-    (tmp_path / "2.mat").touch()
-    (tmp_path / "3.mat").write_text("text " * 100)
-    for i in (1, 2, 3):
-        with pytest.raises(ValueError, match=rf"{i}\.mat' is not a Penn Action label file"):
-            read_penn_action_clip(tmp_path / f"{i}.mat")
 
 
 def test_pts(tmp_path):

@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
-from components.data.formats.penn_300w import FACE_NAMES
+from components.data.formats.pts import FACE_NAMES
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from components.datasets.poses import Poses
