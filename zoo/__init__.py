@@ -55,10 +55,8 @@ if TYPE_CHECKING:
     from zoo.inference.live import LivePredictor as LivePredictor
     from zoo.inference.predict import predict as predict
     from zoo.inference.predict import predict_recordings as predict_recordings
-    from zoo.models.architecture import architectures as architectures
     from zoo.models.doctor import doctor as doctor
     from zoo.models.export import export as export
-    from zoo.models.features import features as features
     from zoo.models.info import info as info
     from zoo.models.load import build as build
     from zoo.models.load import load as load
@@ -86,14 +84,12 @@ _LAZY_IMPORTS = {
     "PreparedSet": "zoo.training.prepare",
     "Tracks": "zoo.results.tracks",
     "ZooError": "zoo.errors",
-    "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
     "compare": "zoo.training.compare",
     "distill": "zoo.distillation.distill",
     "doctor": "zoo.models.doctor",
     "evaluate": "zoo.evaluation.scores",
     "export": "zoo.models.export",
-    "features": "zoo.models.features",
     "fit": "zoo.fewshot.fit",
     "info": "zoo.models.info",
     "initial_weights": "zoo.training.initial_weights",

@@ -53,7 +53,7 @@ answer["by name"] = error("example-convnext-regressor")
 answer["kept"] = error("dir:kept")
 answer["missing"] = zoo.info("dir:kept").missing
 answer["ours"] = type(zoo.build("imm-puppets")).__name__
-answer["doctor"] = [line for line in zoo.doctor(cache_dir="none") if line.startswith("plugin")]
+answer["doctor"] = [line for line in zoo.doctor() if line.startswith("plugin")]
 sys.stdout.write(json.dumps(answer))
 """
 

@@ -147,7 +147,7 @@ def test_the_installed_package_works_without_the_checkout(python, tmp_path, monk
     for name in [name for name in os.environ if name.startswith(("PYTHON", "HF_"))]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HF_HUB_OFFLINE", "1")
-    by_architecture = {entry.architecture: entry for entry in zoo.list(cached=True)}
+    by_architecture = {entry.architecture: entry for entry in zoo.list(pretrained=True)}
     seeing = [entry.name for entry in by_architecture.values() if entry.task != "pose-regression"]
     found = json.loads(run(python, "-c", LOOK, *seeing, cwd=tmp_path))
     for file in found["origin"]:

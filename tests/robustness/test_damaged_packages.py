@@ -274,17 +274,6 @@ def refuses_to_load(folder: Path) -> str:
     return str(caught.value)
 
 
-def test_not_strict_loads_what_fits_and_says_what_does_not(folder, made):
-    rewrite(folder, lambda state: state.pop(BIAS))
-    with pytest.warns(UserWarning, match="1 missing") as caught:
-        model = zoo.load(f"dir:{folder}", strict=False)
-    assert len(caught) == 1
-    assert "The rest stays untrained (strict=False)" in str(caught[0].message)
-    whole = zoo.load(f"dir:{made / 'a'}").state_dict()
-    for key, value in model.state_dict().items():
-        assert key == BIAS or torch.equal(value, whole[key])
-
-
 @pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize(

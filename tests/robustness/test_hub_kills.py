@@ -163,8 +163,3 @@ def test_a_pull_killed_at_random(hub, client, tmp_path):
         (online,) = client.together(pull(cache))
         assert folder_content(Path(online["path"])) == hub.content("alice/kept")
         assert weight(online["path"]) == v
-    left = [path for path in cache.rglob("*") if path.suffix == ".incomplete"]
-    for path in left:
-        os.utime(path, (1, 1))
-    found = {path for path, _ in client("zoo.hub.cache.cached_problems", cache)}
-    assert {str(path) for path in left} <= found  # what remains, doctor can remove

@@ -205,13 +205,6 @@ def load(name: str, **access) -> dict[str, str]:
     return {"origin": model.entry.origin, "root": str(model.package.root)}
 
 
-def verify_remote(repo_id: str, commit: str, folder: str, token: str) -> list[str]:
-    from zoo.hub import upload
-    from zoo.package import reader as package_reader
-
-    return upload.verify_remote(repo_id, commit, package_reader.open_package(folder), token)
-
-
 def set_timeout(seconds: float) -> None:
     from zoo.hub import lookup
 

@@ -42,7 +42,7 @@ def test_they_are_there_and_small():
     folders = [all_entries()[name].folder for name in NAMES]
     sizes = [file.stat().st_size for folder in folders for file in folder.rglob("*.*")]
     assert sum(sizes) <= 34_000_000
-    assert zoo.names(cached=True) == sorted(NAMES)
+    assert zoo.names(pretrained=True) == sorted(NAMES)
 
 
 @pytest.mark.parametrize("name", sweep(NAMES, quick=MAIN, slow=NAMES))

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-import torch
 
 import zoo
 from tests.support.hub_server import serve
@@ -90,18 +89,14 @@ def use_models(zoo, path):
     zoo.verify(package, deep=np.True_)
     assert zoo.info(package).entry.name == "tiny"
     assert zoo.build(package).keypoints == model.keypoints
-    assert zoo.initial_weights(package).model["type"] in zoo.architectures()
-    images = torch.zeros(1, 3, 32, 32)
-    assert "climb.0" in zoo.features(model, images, np.array(["climb.0"]))
+    assert zoo.initial_weights(package).model["type"].startswith("pipelines/")
     zoo.export(model, path("model.pt2"), "torch_export")
     assert Path("model.pt2").is_file()
-    assert zoo.doctor(path("copy"), cache_dir=path("cache")) == zoo.doctor(
-        "copy", cache_dir="cache"
-    )
+    assert zoo.doctor(path("copy")) == zoo.doctor("copy")
     Path("index.json").write_text(json.dumps({"format_version": 1, "entries": {}}))
     zoo.register_index(path("index.json"))
     assert zoo.names(np.str_("fomm-puppets")) == ["fomm-puppets"]
-    assert zoo.list(cached=np.True_) == zoo.list(cached=True)
+    assert zoo.list(pretrained=np.True_) == zoo.list(pretrained=True)
 
 
 def push(kind, folder):

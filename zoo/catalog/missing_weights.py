@@ -4,14 +4,7 @@ from __future__ import annotations
 
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
 from zoo.catalog.former import describe_former, was_bundled
-from zoo.catalog.index import all_entries
-from zoo.catalog.index_file import SCOPES
 from zoo.catalog.subjects import STAND_INS
-
-DATASETS_OF_PEOPLE = (  # or the beginnings of their names
-    *("bbc-pose", "deepfashion", "fashion", "human36m", "jhmdb", "kth", "lsp", "mocap"),
-    *("mpi-inf-3dhp", "penn-action", "people", "puppets", "taichi"),
-)
 
 
 def convert_command(entry: Entry) -> str:
@@ -47,28 +40,6 @@ def describe_terms(entry: Entry) -> str:
     if entry.data_licence:
         sentences.append(f"Training data: {entry.data_licence}.")
     return " ".join(sentences)
-
-
-def find_nearest_with_weights(entry: Entry) -> Entry | None:
-    """Return a bundled entry of the same method, or else of the same task; None for a plugin's.
-
-    Of several, one for people is preferred for a dataset of people, and then one of real images.
-    """
-    words = entry.name.split("-")[1:]
-    is_of_people = entry.dataset.startswith(DATASETS_OF_PEOPLE)
-
-    def closeness(other: Entry) -> tuple[bool, ...]:
-        return (
-            other.method == entry.method,
-            bool({*words} & {*other.name.split("-")[1:]}),
-            is_of_people == other.dataset.startswith(DATASETS_OF_PEOPLE),
-            other.scope == SCOPES[-1],
-            other.scope != SCOPES[0],
-        )
-
-    others = [each for each in all_entries().values() if each.weights == "bundled"]
-    others = [e for e in others if e.task == entry.task and e.provider == entry.provider]
-    return max(others, key=closeness, default=None) if entry.config is not None else None
 
 
 def no_weights_message(entry: Entry, searched: str = "") -> str:
@@ -109,6 +80,4 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
     options.append(f"Take the untrained model: zoo.load('{name}', pretrained=False)")
     data_terms = f" Data: {entry.data_licence}." if entry.data_licence else ""
     headline = f"No weights of '{name}' are published or installed.{data_terms}"
-    if not stand_in and (nearest := find_nearest_with_weights(entry)) is not None:
-        options.append(f"Use '{nearest.name}', the nearest model with weights. {nearest.summary}")
     return "\n".join([headline, *(f"  ({i}) {option}" for i, option in enumerate(options, 1))])

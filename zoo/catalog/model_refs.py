@@ -27,7 +27,6 @@ class Access:
     offline: bool | None = None  # never ask the Hub; None follows HF_HUB_OFFLINE
     cache_dir: str | Path | None = None  # instead of the Hub client's cache
     token: str | None = None  # for the Hub; None for the stored one
-    progress: bool | None = None  # show downloads; None: only on a terminal
     force: bool = False  # fetch again even if cached
     # Hub user or organisation with weights for entries that have none; None follows
     # KEYPOINT_ZOO_NAMESPACE, "" searches none

@@ -61,7 +61,7 @@ def find_words(entry: Entry) -> set[str]:
     """Return the words that find an entry: of its name, data, task, method and first author."""
     replaced = [dataset for dataset, names in STAND_INS.items() if entry.name in names]
     task = choose_task(entry)
-    texts = [entry.name.rpartition("/")[2], entry.dataset, *replaced, task, entry.method]
+    texts = [entry.name, entry.dataset, *replaced, task, entry.method]
     texts += [entry.paper.partition(" ")[0], *TASK_WORDS.get(task, ())]
     whole = {text.lower() for text in texts}
     parts = [re.findall(r"[^\W_]+", text) for text in whole]
@@ -76,9 +76,8 @@ def choose_task(entry: Entry) -> str:
 
 
 def find_subjects(entry: Entry) -> set[str]:
-    """Return the subjects of an entry, by its dataset and its name; also of one on the Hub."""
-    name = entry.name.rpartition("/")[2]
-    words = f"{name}-{entry.dataset}".lower().replace("_", "-").split("-")
+    """Return the subjects of an entry, by its dataset and its name."""
+    words = f"{entry.name}-{entry.dataset}".lower().replace("_", "-").split("-")
     subjects = {SUBJECT_OF_WORD[word] for word in words if word in SUBJECT_OF_WORD}
     subjects |= {subject for subject, datasets in DATASETS.items() if entry.dataset in datasets}
     return subjects | {"animals"} if subjects & ANIMALS else subjects

@@ -21,8 +21,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "the official checkpoint: a path, a URL or hf:OWNER/REPO/FILE"
     parser.add_argument("file", metavar="FILE", help=text)
     parser.add_argument("--out", metavar="DIR", help="the package to write")
-    text = "install it as the weights of this entry; default: the entry of --config"
-    parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
+    text = "install it as the weights of this entry"
+    parser.add_argument("--install", metavar="NAME", help=text)
     parser.add_argument("--config", help="config file or zoo entry of the same model")
     parser.add_argument("--license", help="licence of the weights: apache-2.0, other ...")
     parser.add_argument("--license-text", metavar="FILE", help="the text of the licence")
@@ -33,7 +33,7 @@ def run(
     file: str,
     out: str | None,
     license_text: str | None,
-    install: str | bool | None = None,
+    install: str | None = None,
     **options: Any,
 ) -> CommandResult:
     """Run the command."""
@@ -55,10 +55,7 @@ def run(
         return CommandResult({"path": package_dir}, [str(package_dir)])
     if source == VGG:
         raise UsageError(f"{VGG} is a loss's network, not an entry. Give --out without --install.")
-    if not isinstance(install, str):
-        if options["config"] is None:
-            raise UsageError("--install needs the name of an entry. See `keypoint-zoo list`.")
-        install = Path(options["config"]).stem.replace("_", "-")
+    assert install is not None
     name = installer.find_installable_entry(install).name
     options["config"] = options["config"] or name
     with tempfile.TemporaryDirectory() as temporary:

@@ -109,7 +109,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const=True,
         metavar="FILE",
-        help="print one JSON document, or write it to FILE (for publish --metrics)",
+        help="print one JSON document, or write it to FILE",
     )
     parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)

@@ -7,7 +7,6 @@ takes square crops around one animal: the detector of animals is left out.
 from __future__ import annotations
 
 import argparse
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -29,24 +28,15 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         default="detector",
         help="detector (default) finds the landmarks of an image; renderer draws images",
     )
-    parser.add_argument(
-        "--images", nargs="+", metavar="FILE", help="also verify the export on these images"
-    )
 
 
-def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
+def run(ref: str, out: str, format: Any, part: Any) -> CommandResult:
     """Run the command."""
     from registry.io.folders import check_output
     from zoo.models.export import export
-    from zoo.models.load import load
 
-    check_output(Path(out), None, [ref, *(images or ())])
-    model, batch = load(ref), None
-    if images:
-        if model.preprocess is None:
-            raise ValueError(f"{ref} does not take images. Leave out --images.")
-        batch = model.preprocess(images).images
-    exported = export(model, out, format, images=batch, **options)
+    check_output(Path(out), None, [ref])
+    exported = export(ref, out, format, part=part)
     differences = ", ".join(f"{name} {value:.2g}" for name, value in exported.differences.items())
     line = f"{exported.path}: {', '.join(exported.inputs)} -> {', '.join(exported.outputs)}"
     line += "; each image is a crop around one subject" * exported.takes_crops

@@ -44,19 +44,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--subject", action="append", help=text)
     text = "only entries that have weights"
     parser.add_argument("--pretrained", action="store_true", default=None, help=text)
-    parser.add_argument("--metric", help="only entries with such a result: 'regression<=5'")
-    text = "search the Hub instead of the index"
-    parser.add_argument(
-        "--hub", action="store_const", dest="source", const="hub", default="index", help=text
-    )
-    text = "only entries that load without network"
-    parser.add_argument("--cached", action="store_true", default=None, help=text)
     parser.add_argument("--namespace", **NAMESPACE_OPTION)
 
 
 def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> CommandResult:
     """Run the command."""
-    from zoo.models.installed.store import hub_namespace
     from zoo.models.listing import list_entries
 
     entries = list_entries(pattern or "*", exclude=exclude or (), **filters)
@@ -71,11 +63,8 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
         if filters.get("method"):
             notice(f"The methods are {', '.join(all_methods())}.")
         return CommandResult([], ())
-    namespace = hub_namespace(filters.get("namespace"))
-    if namespace and any(entry.weights == "none" for entry in entries):
-        notice(f"{namespace} may have more weights: keypoint-zoo list --hub '{namespace}/*'")
-    given = {key for key, value in filters.items() if value is not None} - {"namespace", "source"}
-    if pattern or exclude or given - {"method"} or filters.get("source") == "hub":
+    given = {key for key, value in filters.items() if value is not None} - {"namespace"}
+    if pattern or exclude or given - {"method"}:
         return CommandResult(entries, _format_entries(entries))
     methods = _group_by_method(entries)
     if given:

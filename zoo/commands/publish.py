@@ -14,6 +14,7 @@ other package is written. `pull NAME --uninstall` removes the weights.
 from __future__ import annotations
 
 import argparse
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -38,15 +39,12 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--license-text", metavar="FILE", type=Path, help="the text of the licence")
     parser.add_argument("--name", help="name of the model; default: that of the repository")
     parser.add_argument("--out", metavar="DIR", help="the package; default: WORK_DIR/package")
-    text = "install it as the weights of this entry; default: the entry of the run's config"
-    parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
+    text = "install it as the weights of this entry"
+    parser.add_argument("--install", metavar="NAME", help=text)
     parser.add_argument("--best", action="store_true", help="use best.pth instead of last.pth")
     parser.add_argument("--half", action="store_true", help="store the weights as float16")
     text = "copy a frozen backbone into the package, so that loading downloads nothing"
     parser.add_argument("--embed-backbone", action="store_true", help=text)
-    parser.add_argument(
-        "--metrics", metavar="FILE", help="scores of these weights; default: metrics.json"
-    )
     parser.add_argument(
         "--image", metavar="FILE", help="an image for the model card; it is downscaled"
     )
@@ -70,13 +68,13 @@ def run(
     private: bool | None,
     tag: str | None,
     dry_run: bool,
-    install: str | bool | None = None,
+    install: str | None = None,
     device: str | None = None,
-    image: str | None = None,
     **metadata: Any,
 ) -> CommandResult:
     """Run the command."""
-    from zoo.models.installed import installer
+    from zoo.models.installed import installer, matching
+    from zoo.package.reader import open_package
     from zoo.package.schema import is_repo_id
 
     if repo is not None and not is_repo_id(repo):
@@ -93,26 +91,32 @@ def run(
     import torch
 
     from components.data.formats.text import read_text
+    from registry.config.loader import load_config
     from registry.runtime.device import use_device
-    from zoo.models.publishing.publish import publish_run
+    from zoo.hub import upload
+    from zoo.models.info import info
+    from zoo.models.publishing.package_run import package_run
 
-    with use_device(device):
-        result = publish_run(
+    origin = f"run {work_dir.absolute()}{' (best.pth)' if best else ''}"
+    if install:  # before the packaging, which may take long
+        entry = installer.find_installable_entry(install)
+        matching.check_config(load_config(work_dir / "config.json"), entry, origin)
+    with use_device(device), tempfile.TemporaryDirectory() as temporary:
+        folder = package_run(
             work_dir,
-            None if install_only else out or work_dir / "package",
-            repo,
-            license_text=read_text(license_text) if license_text else None,
+            Path(temporary, "package") if install_only else out or work_dir / "package",
+            name=metadata.pop("name") or install,
             checkpoint_name="best.pth" if best else "last.pth",
             dtype=torch.float16 if half else None,
-            image=image,
-            install=install,
-            private=private,
-            tag=tag,
-            dry_run=dry_run,
-            announce=notice,
+            license_text=read_text(license_text) if license_text else None,
+            repo_id=repo,
+            overwrite=True,
             **metadata,
         )
-    folder, details = result.folder, result.details
+        details = info(folder)
+        if install:
+            root = installer.install(open_package(folder), install, origin, dry_run=dry_run)
+            folder = root if install_only else folder
     lines = format_table([(file, format_size(size)) for file, size in details.files.items()])
     document: dict[str, Any] = {"package": folder, "files": details.files}
     if details.backbones:
@@ -121,11 +125,15 @@ def run(
         lines.append(f"loading downloads {file} ({format_size(size)}); see --embed-backbone")
     if not install_only:
         lines.append(f"wrote {folder}, which is complete and loads")
-    if (name := result.entry_name) is not None:
-        unchanged = f"it fits '{name}'; nothing was installed"
-        lines.append(unchanged if dry_run else installer.installed_message(name))
-        document["installed"] = None if dry_run else name
-    if (pushed := result.pushed) is None:
+    if install:
+        unchanged = f"it fits '{install}'; nothing was installed"
+        lines.append(unchanged if dry_run else installer.installed_message(install))
+        document["installed"] = None if dry_run else install
+    if repo is None:
         return CommandResult(document, lines)
+    if dry_run:
+        pushed = upload.plan_push(folder, repo, private=private, tag=tag)
+    else:
+        pushed = upload.push(folder, repo, private=private, tag=tag, announce=notice)
     lines.append(f"{pushed.url}: nothing was sent" if dry_run else pushed.url)
     return CommandResult({**document, "push": pushed}, lines)

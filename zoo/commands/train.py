@@ -92,7 +92,6 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.shell import program_for, resume_command
     from registry.training.runner import Interrupted
-    from zoo.models.installed.matching import install_hint
     from zoo.training.train import check_data_choice, choose_work_dir, train
 
     clips = True if rehearse == "" else rehearse
@@ -123,6 +122,4 @@ def run(
             {"checkpoint": stop.checkpoint}, ["", message, command], 128 + stop.signal
         )
     lines = [*result.summary.splitlines(), *result.next_commands, *result.rehearsal]
-    if lines and result.iterations and not clips:
-        lines += install_hint(cfg, config, folder)
     return CommandResult({"work_dir": folder, "results": result.scores}, lines)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-from typing import Any
 
 from zoo.cli.output import REF_HELP, CommandResult
 from zoo.errors import FAILED, OK
@@ -15,19 +14,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--deep", action="store_true", help="also compare the model's outputs with the stored ones"
     )
-    parser.add_argument(
-        "--against",
-        choices=("manifest", "hub"),
-        default="manifest",
-        help="where the expected checksums come from (default: manifest)",
-    )
 
 
-def run(ref: str, **options: Any) -> CommandResult:
+def run(ref: str, deep: bool) -> CommandResult:
     """Run the command."""
     from zoo.models.verify import verify
 
-    report = verify(ref, **options)
+    report = verify(ref, deep=deep)
     lines = [f"{name} differs by {value:.3g}" for name, value in report.differences.items()]
     lines += [f"problem: {problem}" for problem in report.problems]
     if report.notes:

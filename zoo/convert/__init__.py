@@ -6,7 +6,6 @@ Whoever has the right to the weights runs this once; everyone else loads the pac
 from __future__ import annotations
 
 import tempfile
-from contextlib import suppress
 from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
@@ -98,11 +97,7 @@ def convert(
         if hasattr(converter, "settings"):
             is_released = path.name == target.released_file
             target = target.with_settings(converter.settings(path, is_released), path.name)
-        try:
-            model = _build_with_weights(state, target.cfg, source, path)
-        except ConfigError as error:
-            hint = _suggest_entries(state, source, path) if target.entry else ""
-            raise ConfigError(f"{error}{hint}") from error
+        model = _build_with_weights(state, target.cfg, source, path)
         parts = converter.files(path).values() if hasattr(converter, "files") else [path]
         sums = [f"sha256 {sha256(part.read_bytes()).hexdigest()}" for part in parts]
     base = CONVERTED_PREFIX + ", ".join(sums)
@@ -164,20 +159,6 @@ def load(source: str, file: str | Path) -> dict[str, Tensor]:
 
 def _import_converter(source: str) -> Any:
     return import_module(f"zoo.convert.{source.replace('-', '_')}")
-
-
-def _suggest_entries(state: dict[str, Tensor], source: str, file: Path) -> str:
-    """Return a sentence that names the entries whose models take these weights, if any do."""
-    from registry import load_config
-    from zoo.convert.target import convertible_entries
-
-    names = []
-    for entry in convertible_entries(source):
-        if entry.config is not None:
-            with suppress(ConfigError):
-                _build_with_weights(state, load_config(entry.config, entry.options), source, file)
-                names.append(entry.name)
-    return f" Its tensors fit {' and '.join(names)}." if names else ""
 
 
 def _build_with_weights(

@@ -45,11 +45,6 @@ class Target(NamedTuple):
         return self._replace(cfg=load_config(self.entry.config, overrides), overrides=overrides)
 
 
-def convertible_entries(source: str) -> list[Entry]:
-    """Return the entries that take the checkpoints of an official code base."""
-    return [entry for entry in index.all_entries().values() if entry.converter == source]
-
-
 def choose_target(source: str, config: str | Path | None, is_one_file: bool) -> Target:
     """Return the model of a config file or an entry's name; without either, the only one possible.
 
@@ -57,7 +52,7 @@ def choose_target(source: str, config: str | Path | None, is_one_file: bool) -> 
         ConfigError: several entries are possible, or the config cannot be read.
         UnknownEntryError: there is no entry of that name.
     """
-    entries = convertible_entries(source)
+    entries = [entry for entry in index.all_entries().values() if entry.converter == source]
     if config is None:
         if source == "keypointgan":  # one file is a regressor, a folder the whole model
             entries = [each for each in entries if each.name.endswith("-regressor") == is_one_file]

@@ -103,7 +103,7 @@ def _download(reference: BackboneReference, access: Access, needs: str, force: b
     )
     with (
         translate_hub_errors(repo_id, commit, token, max_bytes=max(2 * MAX_RESPONSE_BYTES, size)),
-        progress_bars(access.progress),
+        progress_bars(),
     ):
         return Path(str(with_retries(download)))
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import re
-import time
 from datetime import datetime
 from pathlib import Path
 
@@ -17,11 +16,10 @@ from huggingface_hub import constants
 
 from zoo.errors import IncompleteEntryError, NotCachedError, UnknownEntryError, ZooError
 from zoo.package.reader import REQUIRED_FILES
-from zoo.package.schema import FORMAT, is_repo_id
+from zoo.package.schema import is_repo_id
 from zoo.package.strict_json import read_json
 
 WEIGHTS_FILE = "model.safetensors"
-STALE_DOWNLOAD_S = 3600.0  # an unfinished download that is idle for this long counts as abandoned
 
 
 def cache_root(cache_dir: str | Path | None = None) -> Path:
@@ -82,10 +80,6 @@ def find_snapshot(repo_id: str, revision: str | None, cache_dir: str | Path | No
     for filename in ("manifest.json", *REQUIRED_FILES):
         if file := find_file(repo_id, revision, filename, cache_dir):
             return file.parent
-    if revision and re.fullmatch(r"[0-9a-f]{7,39}", revision):  # an abbreviated commit
-        snapshots = [path for repo, path in _list_snapshots(cache_dir) if repo.repo_id == repo_id]
-        matches = [path for path in snapshots if path.name.startswith(revision)]
-        return matches[0] if len(matches) == 1 else None
     return None
 
 
@@ -106,7 +100,7 @@ def from_cache(
         raise NotCachedError(
             f"'{repo_id}'{at_revision} is not in the cache {cache_root(cache_dir)}, and offline "
             f"mode is on ({reason}). On a connected machine run `{pull_command} --dest DIR`, copy "
-            f"DIR here, then load 'dir:DIR'. {_describe_cache(repo_id, cache_dir)}"
+            f"DIR here, then load 'dir:DIR'."
         )
     commit = snapshot.name
     missing, count = missing_files(snapshot, weights)
@@ -129,55 +123,3 @@ def describe_cached_commit(repo_id: str, revision: str | None, cache_dir: str | 
         f"Commit {commit[:8]} from {downloaded:%Y-%m-%d} is cached; to use it, give "
         f"revision='{commit}' or offline=True."
     )
-
-
-def _list_snapshots(cache_dir: str | Path | None) -> list[tuple[hf.CachedRepoInfo, Path]]:
-    """Return (repository, snapshot) for all cached packages that the client can list."""
-    try:
-        repos = hf.scan_cache_dir(cache_root(cache_dir)).repos
-    except (hf.errors.CacheNotFound, OSError, ValueError):
-        return []
-    snapshots = [
-        (repo, revision.snapshot_path)
-        for repo in repos
-        for revision in repo.revisions
-        if repo.repo_type == "model" and _is_package(revision.snapshot_path)
-    ]
-    return sorted(snapshots, key=lambda pair: pair[1])
-
-
-def _describe_cache(repo_id: str, cache_dir: str | Path | None) -> str:
-    """Return a sentence for error messages: what the cache holds instead."""
-    snapshots = _list_snapshots(cache_dir)
-    if commits := [path.name for repo, path in snapshots if repo.repo_id == repo_id]:
-        return f"Its cached commits: {', '.join(commits[:5])}."
-    names = sorted({repo.repo_id for repo, _ in snapshots})
-    return f"Cached entries: {', '.join(names[:10]) or 'none'}."
-
-
-def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str]]:
-    """Search the cache for leftovers of interrupted package downloads.
-
-    Returns:
-        Pairs of a path and its problem. A folder is an incomplete snapshot. Any other path is a
-        file that is not needed and has not been touched by a download for an hour.
-    """
-    problems = []
-    snapshots = _list_snapshots(cache_dir)
-    for folder in sorted({repo.repo_path for repo, _ in snapshots}):
-        for path in sorted(folder.rglob("*.incomplete")):
-            with contextlib.suppress(FileNotFoundError):  # its download has just finished
-                if time.time() - path.stat().st_mtime > STALE_DOWNLOAD_S:
-                    problems.append((path, "left over from an interrupted download"))
-    for _, snapshot in snapshots:
-        missing, count = missing_files(snapshot)
-        if missing and missing != [WEIGHTS_FILE]:  # reading the description does not fetch weights
-            problems.append((snapshot, f"{len(missing)} of {count} files missing"))
-    return problems
-
-
-def _is_package(snapshot: Path) -> bool:
-    with contextlib.suppress(OSError, ZooError, AttributeError):
-        package_format = read_json(snapshot / "config.json", "").get("format")
-        return (snapshot / "manifest.json").is_file() or package_format == FORMAT
-    return (snapshot / "manifest.json").is_file()

@@ -76,7 +76,7 @@ def _download_commit(repo_id: str, commit: str, access: Access, weights: bool) -
     try:
         with (
             translate_hub_errors(repo_id, commit, access.token, max_bytes=max_bytes),
-            progress_bars(access.progress),
+            progress_bars(),
         ):
             return Path(str(with_reconnects(download)))
     except HubUnreachableError as error:
@@ -149,10 +149,3 @@ def download_package(repo_id: str, access: Access, *, weights: bool = True) -> t
         repo_id, replace(access, revision=commit, force=True), weights=weights
     )
     return open_package(snapshot, name, weights=weights, links=True), commit
-
-
-def is_cached(repo_id: str, commit: str, cache_dir: str | Path | None = None) -> bool:
-    """Return whether all files of a package at a full commit are in the cache."""
-    cache.check_names(repo_id, commit)
-    snapshot = cache.find_snapshot(repo_id, commit, cache_dir)
-    return snapshot is not None and not cache.missing_files(snapshot)[0]

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
-from functools import partial
 from typing import Any
 
 import huggingface_hub as hf
 from huggingface_hub import utils as hf_utils
 
-from registry.io.hub_retries import with_reconnects, with_retries
+from registry.io.hub_retries import with_reconnects
 from zoo import errors
-from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError
 from zoo.hub import cache
@@ -22,11 +20,8 @@ from zoo.hub.client import (
     translate_hub_errors,
 )
 from zoo.package import schema
-from zoo.package.backbones import backbone_sizes
 from zoo.package.reader import PICKLE_PATTERNS
-from zoo.package.strict_json import parse_json
 
-LIBRARY_TAG = "keypoint-zoo"
 TIMEOUT_S = 30.0  # seconds that the Hub may take to look up a revision
 
 
@@ -110,48 +105,6 @@ def read_remote_file(repo_id: str, commit: str, path: str, token: str | None = N
 
     with translate_hub_errors(repo_id, commit, token):
         return with_reconnects(read)
-
-
-def remote_backbones(repo_id: str, commit: str, token: str | None = None) -> dict[str, int]:
-    """Return file -> bytes for the backbones that the package at a commit refers to.
-
-    Its config.json is read without writing to the cache.
-
-    Raises:
-        IntegrityError, FormatTooNewError: this version cannot read its config.json.
-    """
-    where = f"'{repo_id}@{commit[:8]}': config.json"
-    config = parse_json(read_remote_file(repo_id, commit, "config.json", token), where)
-    schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
-    schema.check_backbones(config, where)
-    return backbone_sizes(config)
-
-
-def list_hub(token: str | None = None) -> list[Entry]:
-    """List the repositories tagged ``keypoint-zoo``; ``token`` replaces the stored one."""
-    entries = []
-    with translate_hub_errors("the list of models", None, token, listing=True):
-        models = partial(hf.list_models, filter=LIBRARY_TAG, limit=1000, full=True, token=token)
-        for info in with_retries(lambda: list(models())):
-            tags = [tag.partition(":") for tag in info.tags or ()]
-            tag_values = {key: value for key, _, value in reversed(tags) if value}
-            if not schema.is_repo_id(info.id) or not isinstance(info.pipeline_tag or "", str):
-                raise invalid_response_error(f"it lists {info.id!r:.60}")
-            entry = Entry(
-                name=f"hf:{info.id}",
-                task=info.pipeline_tag or "",
-                architecture="",
-                dataset=tag_values.get("dataset", ""),
-                summary="",
-                license=tag_values.get("license"),
-                weights="hub",
-                how=f"zoo.load('hf:{info.id}')",
-                provider="the Hub",
-                repo_id=info.id,
-                commit=info.sha,
-            )
-            entries.append(entry)
-    return entries
 
 
 def complete_repo_id(name: str, token: str | None) -> str:

@@ -39,21 +39,6 @@ class RepositoryTakenError(PublishConflictError):
     """The repository holds other weights, which must not be replaced."""
 
 
-def verify_remote(
-    repo_id: str, commit: str, package: Package, token: str | None = None
-) -> list[str]:
-    """Compare a package with a commit on the Hub, and return a line per difference."""
-    where = f"{repo_id} at {commit[:8]}"
-    content, tree = _read_files(package), list_tree(repo_id, commit, token)
-    problems = [f"{path}: not in {where}" for path in content if path not in tree]
-    for path, file in tree.items():
-        if path not in content:
-            problems += [f"{path}: only in {where}"] if is_package_file(path) else []
-        elif not has_content(file, content[path]):
-            problems.append(f"{path}: differs from {where} ({file.size} bytes there)")
-    return sorted(problems)
-
-
 @dataclass(frozen=True, slots=True)
 class PushResult:
     """What :func:`push` published, or would publish."""
@@ -108,7 +93,6 @@ def push(
     branch: str | None = None,
     tag: str | None = None,
     create_pr: bool = False,
-    parent: str | None = None,
     message: str | None = None,
     replace: bool = True,
     dry_run: bool = False,
@@ -131,16 +115,12 @@ def push(
         if not dry_run:
             raise
         head = _BranchHead(repo_id, branch, token)
-        parent, new_prefix = None, ""
+        new_prefix = ""
         if announce is not None:
             announce(f"{error} So it is unknown whether {repo_url} exists, and what it contains.")
     _check_visibility(head, private)
     if not replace:
         _check_same_weights(head, content)
-    if parent is not None and not head.commit:
-        raise PublishConflictError(f"{repo_id} does not exist, so it has no commit {parent[:8]}.")
-    if parent is not None and not (len(parent) >= 7 and head.commit.startswith(parent)):
-        raise _conflict_error(repo_id, parent, head.commit)
     content, card_notes = merge_remote_card(content, repo_id, head.commit, head.tree, token)
     files, deleted = _diff_files(content, head)
     tagged_commit = _get_tagged_commit(repo_id, tag, token) if tag and head.commit else None
@@ -294,7 +274,7 @@ def _create_commit(
     """Make the commit; if the response is lost, check whether it was made before failing."""
     repo_id, branch, token = head.repo_id, head.branch, head.token
     try:
-        with translate_hub_errors(repo_id, branch, token), progress_bars(None):
+        with translate_hub_errors(repo_id, branch, token), progress_bars():
             create = partial(
                 hf.create_commit,
                 repo_id,
@@ -320,16 +300,12 @@ def _create_commit(
     if current.commit != head.commit and _diff_files(content, current) == ({}, ()):
         return current.commit, f"{constants.ENDPOINT}/{repo_id}/commit/{current.commit}"
     if current.commit != head.commit:
-        raise _conflict_error(repo_id, head.commit, current.commit) from cause
+        raise PublishConflictError(
+            f"{repo_id} has changed since you started (was {head.commit[:8]}, is "
+            f"{current.commit[:8]}). Nothing was published. Pull, compare and push again, or open "
+            "a pull request."
+        ) from cause
     raise HubUnreachableError(
         f"{failure} Nothing was published: {branch or 'main'} is still at {head.commit[:8]}. Push "
         "again."
     ) from cause
-
-
-def _conflict_error(repo_id: str, old_commit: str, new_commit: str) -> PublishConflictError:
-    return PublishConflictError(
-        f"{repo_id} has changed since you started (was {old_commit[:8]}, is "
-        f"{new_commit[:8]}). Nothing was published. Pull, compare and push again, or open a pull "
-        "request."
-    )

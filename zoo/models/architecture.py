@@ -13,7 +13,7 @@ from registry import plugins
 from registry.build import build_model, find_role, get_slot, is_setting, protocol_mismatch, resolve
 from registry.errors import ConfigError
 from registry.protocols import HeatmapPrior
-from registry.roles import MODEL_ROLES, PIPELINES, ROLES
+from registry.roles import MODEL_ROLES, ROLES
 from zoo.errors import (
     IntegrityError,
     MissingArchitectureError,
@@ -24,11 +24,6 @@ from zoo.errors import (
 from zoo.models import metadata
 
 DISTRIBUTION_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,60}"
-
-
-def architectures() -> list[str]:
-    """Return the pipelines that packages may use, including those of plugins."""
-    return PIPELINES.names()
 
 
 def get_architecture(cfg: Mapping[str, Any]) -> dict[str, Any]:

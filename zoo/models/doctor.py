@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 from zoo.catalog import index
@@ -14,20 +13,17 @@ from zoo.package import reader as package_reader
 from zoo.package import writer as package_writer
 
 
-def doctor(
-    below: str | Path | None = None, *, fix: bool = False, cache_dir: str | Path | None = None
-) -> list[str]:
+def doctor(below: str | Path | None = None, *, fix: bool = False) -> list[str]:
     """Find what is broken or left over, and return one line per finding.
 
-    Bundled entries, those of plugins and installed weights are checked byte by byte. The Hub's
-    cache is searched for interrupted downloads of keypoint-zoo packages, and ``below`` for what
-    killed commands left behind: temporary files, half-written packages and stale locks. ``fix``
-    removes these leftovers, but never a file that a running command on any machine is writing.
+    Bundled entries, those of plugins and installed weights are checked byte by byte. ``below`` is
+    searched for what killed commands left behind: temporary files, half-written packages and stale
+    locks. ``fix`` removes these leftovers, but never a file that a running command on any machine
+    is writing.
 
     Args:
         below: a folder of runs, packages or results.
         fix: remove leftovers; never anything that loads.
-        cache_dir: the folder to search instead of the Hub client's cache.
 
     Raises:
         NotADirectoryError: ``below`` is not a folder.
@@ -55,12 +51,6 @@ def doctor(
         from registry.io.atomic import find_stale_files
 
         findings += [f"left over: {path}" for path in find_stale_files(below, remove=fix)]
-    from zoo.hub.cache import cached_problems
-
-    for file, problem in cached_problems(cache_dir):
-        findings.append(f"{problem}: {file}")
-        if fix and file.is_file():
-            os.unlink(file)
     return findings
 
 

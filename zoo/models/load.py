@@ -5,12 +5,12 @@ from __future__ import annotations
 import copy
 import math
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, overload
+from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
@@ -25,7 +25,7 @@ from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
-from zoo.errors import IntegrityError, UnknownEntryError
+from zoo.errors import IntegrityError
 from zoo.models import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
 from zoo.models.locate import entry_from_package, locate, resolve_reference
@@ -43,48 +43,16 @@ from zoo.package.schema import check_conditions
 MAX_PRUNED_ELEMENTS = 1 << 27
 
 
-@overload
-def load(
-    ref: str | os.PathLike[str],
-    *,
-    pretrained: bool = ...,
-    device: str = ...,
-    dtype: torch.dtype | None = ...,
-    components: None = ...,
-    train: bool = ...,
-    strict: bool = ...,
-    overrides: Mapping[str, Any] | None = ...,
-    **access: Any,
-) -> Model: ...
-
-
-@overload
-def load(
-    ref: str | os.PathLike[str],
-    *,
-    pretrained: bool = ...,
-    device: str = ...,
-    dtype: torch.dtype | None = ...,
-    components: Sequence[str],
-    train: bool = ...,
-    strict: bool = ...,
-    overrides: Mapping[str, Any] | None = ...,
-    **access: Any,
-) -> nn.ModuleDict: ...
-
-
 def load(
     ref: str | os.PathLike[str],
     *,
     pretrained: bool = True,
     device: str = "cpu",
     dtype: torch.dtype | None = None,
-    components: Sequence[str] | None = None,
     train: bool = False,
-    strict: bool = True,
     overrides: Mapping[str, Any] | None = None,
     **access: Any,
-) -> Model | nn.ModuleDict:
+) -> Model:
     """Return a trained model, built from its package or run, with checked weights.
 
     A backbone that the package refers to is downloaded once, after a line that names it and its
@@ -97,13 +65,11 @@ def load(
         pretrained: False returns the untrained model, like :func:`build`.
         device: where the model is put.
         dtype: the dtype of its parameters; None for float32, whatever the file stores.
-        components: return only these submodules of the pipeline, in an ``nn.ModuleDict``.
         train: return it in training mode.
-        strict: False also accepts weights that fit in part, and warns once about the others.
         overrides: dotted argument of the architecture -> value.
         **access: ``revision`` (branch, tag or commit, if not in ``ref``), ``namespace`` (the Hub
             user or organisation that is searched for entries without weights; default:
-            ``KEYPOINT_ZOO_NAMESPACE``), ``offline``, ``cache_dir``, ``token``, ``progress`` and
+            ``KEYPOINT_ZOO_NAMESPACE``), ``offline``, ``cache_dir``, ``token`` and
             ``force``: see :class:`zoo.catalog.model_refs.Access`.
 
     Returns:
@@ -122,11 +88,11 @@ def load(
     if not pretrained:
         model = build(ref, overrides=overrides, **access)
     elif reference.kind == "run":
-        model = _load_run(reference.value, overrides, strict)
+        model = _load_run(reference.value, overrides)
     else:
         located = locate(ref, options)
         model = load_package(
-            located.package, entry=located.entry, overrides=overrides, strict=strict, access=options
+            located.package, entry=located.entry, overrides=overrides, access=options
         )
         _apply_entry(model)
     if overrides:
@@ -137,14 +103,7 @@ def load(
         model.preprocess = replace(
             model.preprocess, device=str(parameter.device), dtype=parameter.dtype
         )
-    if components is None:
-        return model
-    children = dict(model.named_children())
-    if missing := [name for name in components if name not in children]:
-        raise UnknownEntryError(
-            f"{ref} has no component '{missing[0]}'. It has {', '.join(children)}."
-        )
-    return nn.ModuleDict({name: children[name] for name in components})
+    return model
 
 
 def build(
@@ -182,7 +141,6 @@ def load_package(
     *,
     entry: Entry | None = None,
     overrides: Mapping[str, Any] | None = None,
-    strict: bool = True,
     access: Access | None = None,
 ) -> Model:
     """Build the model of a checked package and load its weights.
@@ -190,7 +148,7 @@ def load_package(
     Args:
         package: opened with its weights.
         entry: its row of the index; None derives one from the package.
-        overrides, strict: as for :func:`load`.
+        overrides: as for :func:`load`.
         access: how to fetch the backbones that it refers to.
 
     Raises:
@@ -214,11 +172,10 @@ def load_package(
         architecture=package.config["architecture"],
         name=package.config["name"],
         overrides=overrides,
-        strict=strict,
     )
     model.ood_detector = load_ood_detector(package.config.get("usual"))
-    _prepare_for_inference(model)
-    if strict and not overrides:  # otherwise it is the caller's model, not the package's
+    to_channels_last(model.eval())
+    if not overrides:  # otherwise it is the caller's model, not the package's
         _check_inference(model, package, num_elements)
     return model
 
@@ -235,7 +192,7 @@ def best_device() -> str:
     return str(select_device())
 
 
-def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> Model:
+def _load_run(path: str, overrides: Mapping[str, Any] | None) -> Model:
     """Build the model of a run and load its weights; see :func:`load`."""
     run = open_run(path)
     state = checkpoint.load(run.checkpoint) if run.state is None else run.state
@@ -248,13 +205,12 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> M
         architecture=get_architecture(run.config),
         name=str(run.checkpoint),
         overrides=overrides,
-        strict=strict,
     )
     model.keypoints["edges"] = [list(edge) for edge in model.limbs()]  # they may be learned
     model.ood_detector = load_ood_detector(run.checkpoint.parent / "usual.json")
     model._weights_file = run.checkpoint.absolute()
     model.run_config = _with_overrides(run.config, overrides or {})
-    _prepare_for_inference(model)
+    to_channels_last(model.eval())
     return model
 
 
@@ -312,10 +268,6 @@ def _build_from_package(
         preprocess=Preprocess.from_record(read_package_framing(config)),
         package=replace(package, config=config, weights=bytearray(), golden=bytearray()),
     )
-
-
-def _prepare_for_inference(model: Model) -> None:
-    to_channels_last(model.eval())
 
 
 def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:

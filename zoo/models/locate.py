@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import dataclasses
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal
 
@@ -135,7 +134,8 @@ def locate(
         raise NoWeightsError(no_weights_message(entry))
     from zoo.hub.download import download_package
 
-    repo_id, access = resolve_hub_source(reference, entry, access)
+    repo_id = (entry and entry.repo_id) or reference.value
+    access = replace(access, revision=reference.revision or (entry.commit if entry else None))
     if entry is not None and entry.weights == "none":
         return _download_from_namespace(entry, repo_id, access, weights)
     try:
@@ -171,16 +171,6 @@ def locate_backbones(package: Package, access: Access) -> dict[BackboneReference
 def _run_folder(path: str) -> Path:
     """Return the folder of a run, given that folder or one of its checkpoints."""
     return Path(path).parent if path.endswith(".pth") else Path(path)
-
-
-def resolve_hub_source(
-    reference: Reference, entry: Entry | None, access: Access
-) -> tuple[str, Access]:
-    """Return the Hub repository, and the access options with the revision to fetch."""
-    pinned = entry.commit if entry is not None else None
-    repo_id = entry.repo_id if entry is not None else None
-    revision = reference.revision or pinned
-    return repo_id or reference.value, dataclasses.replace(access, revision=revision)
 
 
 def open_installed(entry: Entry, weights: bool) -> Package:

@@ -26,25 +26,19 @@ class VerifyResult:
     notes: tuple[str, ...] = ()  # changes that do no harm, one line each
 
 
-def verify(
-    ref: str | os.PathLike[str], *, against: str = "manifest", deep: bool = False, **access: Any
-) -> VerifyResult:
+def verify(ref: str | os.PathLike[str], *, deep: bool = False, **access: Any) -> VerifyResult:
     """Check every byte of an entry, and with ``deep`` that its outputs have not changed.
 
     Backbones that it refers to are fetched and checked too.
 
     Args:
         ref: as for ``zoo.load``.
-        against: "manifest", or "hub" to compare also with the files that the Hub lists for that
-            commit.
         deep: build it, load it strictly, and compare the outputs for the stored input.
         **access: as for ``zoo.load``.
 
     Raises:
         ZooError: the entry does not exist, or cannot be fetched. Damage is reported, not raised.
     """
-    if against not in ("manifest", "hub"):
-        raise ValueError(f"against must be 'manifest' or 'hub', not {against!r}.")
     options = Access(**access)
     try:
         located = locate(ref, options)
@@ -52,20 +46,11 @@ def verify(
         return VerifyResult(False, "", [str(error)], 0, {})
     problems: list[str] = []
     differences: dict[str, float] = {}
-    if against == "hub":
-        from zoo.hub.upload import verify_remote
-
-        if located.repo_id is None or located.commit is None:
-            problems.append(f"{ref} does not come from the Hub.")
-        else:
-            problems += verify_remote(
-                located.repo_id, located.commit, located.package, options.token
-            )
     checked = len(located.package.manifest["files"]) + 1
     try:
         checked += len(set(locate_backbones(located.package, options).values()))
     except IntegrityError as error:
-        return VerifyResult(False, located.package.digest, [*problems, str(error)], checked, {})
+        return VerifyResult(False, located.package.digest, [str(error)], checked, {})
     if deep:
         try:
             golden, tolerance = read_golden(located.package.golden)

@@ -7,7 +7,6 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from registry.findings import as_finding, warn
 from registry.io.checkpoint import upgrade_state_dict
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, WeightsMismatchError
@@ -24,7 +23,6 @@ def load_weights(
     architecture: Mapping[str, Any],
     name: str,
     overrides: Mapping[str, Any] | None,
-    strict: bool,
 ) -> None:
     """Compare the names, shapes and dtypes of a file's tensors with a pipeline's, and load them.
 
@@ -32,11 +30,9 @@ def load_weights(
         pipeline: receives the weights.
         state: the file's state dict.
         architecture, name, overrides: what the pipeline was built from, for the message.
-        strict: False loads the tensors that fit, and warns about the others.
 
     Raises:
-        WeightsMismatchError: they differ; nothing was loaded. Floats in place of integers, or the
-            reverse, are refused even without ``strict``.
+        WeightsMismatchError: they differ; nothing was loaded.
     """
     expected, state = pipeline.state_dict(), upgrade_state_dict(pipeline, state)
     mismatches = _find_mismatches(expected, state)
@@ -48,17 +44,8 @@ def load_weights(
         )
         if overrides:
             message += f" Overrides: {dict(overrides)}."
-        if strict or mismatches["kinds"]:
-            raise WeightsMismatchError(f"{message} Nothing was loaded.")
-        # the error class escapes and shortens text that comes from the package
-        warning = WeightsMismatchError(f"{message} The rest stays untrained (strict=False).")
-        warn(as_finding(str(warning), "partial_weights"), stacklevel=4)  # the caller of zoo.load
-    matching = {
-        key: tensor
-        for key, tensor in state.items()
-        if key in expected and expected[key].shape == tensor.shape
-    }
-    pipeline.load_state_dict(matching, strict=strict)
+        raise WeightsMismatchError(f"{message} Nothing was loaded.")
+    pipeline.load_state_dict(state)
 
 
 def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:

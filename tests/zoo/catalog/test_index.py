@@ -28,7 +28,6 @@ from zoo.catalog.missing_weights import no_weights_message
 from zoo.catalog.model_refs import Reference, parse_reference
 from zoo.cli import app as app_module
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
-from zoo.hub import download, lookup
 from zoo.models.listing import names
 from zoo.package.schema import get_license, is_repo_id
 
@@ -454,67 +453,9 @@ def test_registered_entries_have_their_packages(measured):
     assert not a.config
 
 
-@pytest.mark.parametrize(
-    ("metric", "expected"),
-    [
-        (("regression", "<=", 5), ["test-a", "test-b"]),
-        ("regression<=5", ["test-a", "test-b"]),
-        ("regression < 5", ["test-a"]),
-        ("Regression_Error==3", ["test-a"]),
-        ("regression>3.0", ["test-b"]),
-        (("pck@6", ">=", 60), ["test-a", "test-b"]),
-        ("pck@6>=61", ["test-b"]),
-        ("psnr>0", []),
-    ],
-)
-def test_entries_are_filtered_by_our_results(measured, metric, expected):
-    assert names("test-*", metric=metric) == expected
-
-
-def test_entries_are_filtered_by_licence_and_sorted_by_results(measured):
+def test_entries_are_filtered_by_licence(measured):
     assert names("test-*", license="mit", exclude="*gone") == ["test-a", "test-c", "test-hub"]
     assert names(license=["apache*"], dataset="test") == ["test-b"]
-    order = ["test-b", "test-a", "test-c", "test-gone", "test-hub"]
-    assert names("test-*", sort="pck@6") == order
-    assert names("test-*", sort="regression") == ["test-a", "test-b", *order[2:]]
-    with pytest.raises(
-        ValueError, match=r"^sort: none of these entries has a result 'speed'\. Sort by "
-    ):
-        names("test-*", sort="speed")
-
-
-@pytest.mark.parametrize("metric", ["regression", "<5", "a=5", ("a", "~", 5), ("a", 5), "a<b"])
-def test_a_filter_that_is_none_is_named(metric):
-    with pytest.raises(ValueError, match=f"^metric {re.escape(repr(metric))} must be like "):
-        zoo.list(metric=metric)
-
-
-def test_what_needs_no_network_can_be_listed(measured, monkeypatch):
-    requested = []
-    monkeypatch.setattr(
-        download, "is_cached", lambda *pin: bool(requested.append(pin)) or len(requested) > 1
-    )
-    assert names("test-*", cached=True) == ["test-a", "test-b", "test-c"]
-    assert names("test-*", cached=True) == ["test-a", "test-b", "test-c", "test-hub"]
-    assert names("test-*", cached=False) == ["test-gone"]
-    assert requested == [("lab/net", COMMIT)] * 3
-
-
-def test_the_hub_is_listed_by_the_same_filters(monkeypatch):
-    def entry(name, licence):
-        attributes = {**ROW, "license": licence, "weights": "hub", "provider": "the Hub"}
-        return Entry(name=f"hf:{name}", repo_id=name, commit=COMMIT, **attributes)
-
-    there = [entry("lab/net-10", "mit"), entry("lab/net-9", "mit"), entry("b/other", None)]
-    monkeypatch.setattr(lookup, "list_hub", lambda: there)
-    assert names(source="hub") == ["hf:b/other", "hf:lab/net-9", "hf:lab/net-10"]
-    assert names(["net-*", "b/*"], source="hub", license="MIT") == ["hf:lab/net-9", "hf:lab/net-10"]
-    assert names("LAB/*", exclude="hf:*-9", source="hub") == ["hf:lab/net-10"]
-    with pytest.raises(ValueError, match=r"^source must be 'index' or 'hub', not 'web'\.$"):
-        zoo.list(source="web")
-
-
-# ---------------------------------------------------------------------------------------- names
 
 
 def test_an_unknown_name_is_told_what_to_do():
@@ -689,7 +630,7 @@ def test_a_registered_name_must_be_free_but_may_be_read_again(tmp_path):
 def test_two_hundred_entries_are_listed(tmp_path):
     register_index(write(tmp_path, {f"many-{i}": ROW for i in range(200)}))
     assert names("many-*") == [f"many-{i}" for i in range(200)]
-    assert len(zoo.list(dataset="puppets", exclude="*-1?", metric=None)) > 180
+    assert len(zoo.list(dataset="puppets", exclude="*-1?")) > 180
 
 
 def test_a_plugin_adds_entries_and_is_not_imported(tmp_path, monkeypatch):

@@ -60,7 +60,7 @@ def test_the_overview_fits_a_screen_and_says_what_to_use(capsys):
     lines = text.splitlines()
     assert len(lines) <= 40
     assert max(map(len, lines)) <= 100
-    shown = {word for word in text.split() if word in zoo.names(cached=True)}
+    shown = {word for word in text.split() if word in zoo.names(pretrained=True)}
     assert shown == {
         "named-person-v2",
         "named-rodent-v2",

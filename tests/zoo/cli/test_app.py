@@ -105,7 +105,7 @@ def test_list_is_the_index(ask, answer):
 def test_what_has_weights_is_listed_first(ask):
     _, out, _ = ask("list", "*")
     rows = [re.split(r"  +", line) for line in out.splitlines()[1:]]
-    own = zoo.names(cached=True)
+    own = zoo.names(pretrained=True)
     assert sorted(row[0] for row in rows[: len(own)]) == sorted(own)
     assert [row[0] for row in rows[len(own) :]] == [n for n in zoo.names() if n not in own]
 
@@ -118,8 +118,6 @@ def test_every_filter_is_that_of_the_function(answer):
         (("--method", "fomm", "--method", "t*"), {"method": ["fomm", "t*"]}),
         (("--dataset", "puppets"), {"dataset": "puppets"}),
         (("--license", "*"), {"license": "*"}),
-        (("--cached",), {"cached": True}),
-        (("--metric", "regression<=50"), {"metric": "regression<=50"}),
     ):
         assert [row["name"] for row in answer("list", *words)] == zoo.names(**filters)
 
@@ -236,13 +234,9 @@ def test_info_names_missing_plugins(ask, tmp_path):
 # packages
 
 
-def test_pull_copies_a_package(ask, answer, demo, tmp_path):
+def test_pull_copies_a_package(answer, demo, tmp_path):
     ref, dest = f"dir:{demo}", tmp_path / "copy"
     total = sum(file.stat().st_size for file in demo.rglob("*.*"))
-    code, out, _ = ask("pull", ref, "--dry-run", "--dest", dest)
-    assert code == 0
-    assert out.splitlines()[-1] == f"{total / 1e3:.1f} kB; nothing was fetched"
-    assert not dest.exists()
     found = answer("pull", ref, "--dest", dest)
     assert found["path"] == str(dest)
     assert (dest / "manifest.json").read_bytes() == (demo / "manifest.json").read_bytes()
@@ -343,8 +337,8 @@ def picture(path, width=60, height=40):
 
 @pytest.mark.exhaustive
 def test_export(ask, model, tmp_path):
-    out, image = tmp_path / "tiny.pt2", picture(tmp_path / "a.png")
-    words = ("export", f"dir:{model}", "--format", "torch_export", "--out", out, "--images", image)
+    out = tmp_path / "tiny.pt2"
+    words = ("export", f"dir:{model}", "--format", "torch_export", "--out", out)
     code, said, err = ask(*words)
     assert code == 0, err
     first, second = said.splitlines()
@@ -453,17 +447,16 @@ def test_the_hub(demo, tmp_path):
     home.mkdir()
     push = ("push", demo, repo)
     with serve(tmp_path / "hub") as hub:
-        planned, made, same, refused, listed, told, pulled, verified = online(
+        planned, made, same, refused, told, pulled, verified = online(
             hub.url,
             home,
             (*push, "--tag", "v1", "--dry-run"),
             (*push, "--tag", "v1", "--message", "First", "--json"),
             push,
             (*push, "--public"),
-            ("list", "--hub", "--json"),
             ("info", f"hf:{repo}", "--json"),
             ("pull", f"hf:{repo}", "--revision", "v1", "--dest", tmp_path / "got"),
-            ("verify", f"hf:{repo}", "--against", "hub"),
+            ("verify", f"hf:{repo}"),
             HF_TOKEN=ALICE,
         )
         (hidden,) = online(hub.url, home, ("info", "hf:alice/none", "--json"))
@@ -486,7 +479,6 @@ def test_the_hub(demo, tmp_path):
         "exists and is private, which publishing does not change. Change it at "
         f"{hub.url}/{repo}/settings, or leave out the visibility.\n"
     )
-    assert [row["name"] for row in json.loads(listed[1])] == [f"hf:{repo}"]
     assert told[0] == 0, told
     assert json.loads(told[1])["commit"] == done["commit"]
     assert json.loads(told[1])["parameters"] == 8
@@ -515,7 +507,6 @@ def test_errors_are_one_line_and_one_document(ask, demo, tmp_path):
         (("info", "a/b"), 2, "AmbiguousReferenceError", "For a Hub repository write 'hf:a/b'"),
         (("pull", f"dir:{demo}"), 1, "IncompleteEntryError", "1 of 7 files are missing"),
         (("pull", f"dir:{too_new}"), 6, "FormatTooNewError", "has format 9; this version"),
-        (("list", "--metric", "x"), 2, "ValueError", "must be like 'regression<=5'"),
         (("card", tmp_path / "none"), 3, "UnknownEntryError", "no folder"),
         (("predict", "x.py", demo, "--out", "z"), 2, "AmbiguousReferenceError", "is a config"),
         (("info",), 2, "UsageError", "required: REF. See `keypoint-zoo info --help`."),

@@ -71,7 +71,6 @@ def test_pull_installs_them_with_the_authors_settings(server, networks, monkeypa
     server.files[VOX] = saved(networks)
     with pytest.raises(NoWeightsError, match="keypoint-zoo pull fomm-vox"):
         zoo.load("fomm-vox")
-    assert main(["pull", "fomm-vox", "--dry-run"]) == 0
     assert main(["pull", "fomm-vox", "--offline"]) == 3
     assert server.requests == []
 
@@ -168,12 +167,3 @@ def test_autolink_gets_the_settings_in_its_file(narrow):
     torch.save({"state_dict": golden.weights("model"), "hyper_parameters": stated}, "model.ckpt")
     assert main(["convert", "autolink", "model.ckpt", "--install", "autolink-taichi"]) == 0
     checkpoints.check_autolink(golden, zoo.load("autolink-taichi").infer)
-
-
-def test_a_checkpoint_of_another_entry_names_that_entry(narrow, networks, capsys):
-    for entry in index.all_entries().values():
-        if entry.converter == "fomm" and entry.name != "fomm-vox":
-            narrow(entry.name, options={"width": 1})
-    Path(VOX).write_bytes(saved(networks))
-    assert main(["convert", "fomm", VOX, "--install", "fomm-bair"]) == 2
-    assert "Its tensors fit fomm-vox." in capsys.readouterr().err

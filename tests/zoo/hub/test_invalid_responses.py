@@ -101,8 +101,6 @@ def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_pa
         ("locate", "hf:eve/x", cache),  # which load uses
         ("zoo.hub.upload.push", package, "alice/x", {"token": ALICE}),
     ]
-    if name != "empty list":  # of models: a Hub without any
-        calls.append(("zoo.hub.lookup.list_hub", {}))
     for *call, options in calls:
         with unreachable() as url:
             address = url.removeprefix("http://").encode()
@@ -147,13 +145,10 @@ def test_a_commit_is_looked_up_if_its_answer_is_not_one(hub, client, package):
         hub.faults.clear()
 
 
-@pytest.mark.parametrize("where", ["/api/models/eve/x$", "/tree/", "/api/models[?]"])
+@pytest.mark.parametrize("where", ["/api/models/eve/x$", "/tree/"])
 def test_an_answer_that_does_not_end(where, hub, client, tmp_path):
     hub.fault(where, times=3, raw=ENDLESS, endless=b" " * 65536)
-    if where.startswith("/api/models["):
-        error = client.fail("zoo.hub.lookup.list_hub")
-    else:
-        error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "does not answer like a Hub: an answer has more than" in said(error)
 

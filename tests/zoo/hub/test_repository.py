@@ -74,7 +74,7 @@ def no_fault_stays(hub):
 @pytest.mark.slow
 @both_transfers
 def test_round_trip(hub, client, transfer, tmp_path):
-    """Dry run, create, push, tag, list, info, pull by every kind of name; no secret in a text."""
+    """Dry run, create, push, tag, pull by every kind of name; no secret in a text."""
     old = make_package(tmp_path / "old", value=1.0, pictures=("a.png",))
     new = make_package(tmp_path / "new", value=2.0)
     plan = client("announced_push", old, "alice/trip", tag="v1", token=ALICE, dry_run=True)
@@ -110,24 +110,8 @@ def test_round_trip(hub, client, transfer, tmp_path):
 
     asked = len(hub.log)
     assert client("fetch", "alice/trip", revision=first["commit"])[1] == first["commit"]
-    assert client("zoo.hub.download.is_cached", "alice/trip", first["commit"])
-    assert not client("zoo.hub.download.is_cached", "alice/trip", NEVER)
     assert len(hub.log) == asked  # a commit in the cache needs no request
 
-    dry = client(PULL, "hf:alice/trip@v1", token=ALICE, dry_run=True)
-    assert (dry["files"], dry["commit"], dry["path"]) == (sizes, first["commit"], None)
-    (entry,) = client("zoo.hub.lookup.list_hub", token=ALICE)
-    assert (entry["name"], entry["license"], entry["dataset"], entry["task"], entry["commit"]) == (
-        *("hf:alice/trip", "apache-2.0", "puppets", "keypoint-detection"),
-        first["commit"],
-    )
-    assert client("zoo.hub.lookup.list_hub") == []
-    assert client("verify_remote", "alice/trip", first["commit"], old, ALICE) == []
-    differences = client("verify_remote", "alice/trip", first["commit"], new, ALICE)
-    assert differences[0] == f"assets/a.png: only in alice/trip at {first['commit'][:8]}"
-    assert [line.split(":")[0] for line in differences[1:]] == [
-        *("evaluation.json", "golden.safetensors", "manifest.json", "model.safetensors")
-    ]
     for direction in ("xet-write-token", "xet-read-token"):
         assert bool(hub.requests(direction)) == (transfer == "xet")
     assert bool(hub.requests("/_lfs/")) == (transfer == "lfs")
@@ -162,16 +146,8 @@ def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
     was = client(PUSH, old, "alice/careful", token=ALICE, private=False, tag="v1")
     assert was["deleted"] == ["assets/old.png"]
     assert "notes.ipynb" in hub.content("alice/careful")  # no file of a package: left alone
-    now = client(PUSH, new, "alice/careful", token=ALICE, private=False, parent=was["commit"])[
-        "commit"
-    ]
+    now = client(PUSH, new, "alice/careful", token=ALICE, private=False)["commit"]
     for options, kind, text in [
-        (
-            {"parent": was["commit"]},
-            "PublishConflictError",
-            f"alice/careful has changed since you started (was {was['commit'][:8]}, is {now[:8]}). "
-            "Nothing was published. Pull, compare and push again, or open a pull request.",
-        ),
         (
             {"tag": "v1"},
             "PublishConflictError",
@@ -295,7 +271,7 @@ def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, trans
     client(PULL, "hf:bob/offline@v1", cache_dir=home / "hub")
     hub.log.clear()
     with Worker(hub.url, home, xet=transfer == "xet", HF_HUB_OFFLINE="1") as offline:
-        for revision in (None, "main", "v1", commit, commit[:8]):
+        for revision in (None, "main", "v1", commit):
             pulled = offline(PULL, "hf:bob/offline", revision=revision)
             assert pulled["commit"] == commit
         error = offline.fail(PULL, "hf:bob/offline@v2")
@@ -303,11 +279,8 @@ def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, trans
         assert error.text == (
             f"'bob/offline' at v2 is not in the cache {home / 'hub'}, and offline mode is on "
             "(HF_HUB_OFFLINE=1). On a connected machine run `keypoint-zoo pull "
-            "hf:bob/offline@v2 --dest DIR`, copy DIR here, then load 'dir:DIR'. Its cached "
-            f"commits: {commit}."
+            "hf:bob/offline@v2 --dest DIR`, copy DIR here, then load 'dir:DIR'."
         )
-        error = offline.fail(PULL, "hf:bob/unknown")
-        assert error.text.endswith("Cached entries: bob/offline.")
         error = offline.fail(PULL, "hf:bob/unknown", offline=False)
         assert "HF_HUB_OFFLINE=1 forbids requests to the Hub" in error.text
         error = offline.fail(PUSH, make_package(tmp_path / "p"), "alice/off", token=ALICE)
@@ -331,7 +304,6 @@ def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, trans
             "5 of 6 files are missing (manifest.json, README.md, model.safetensors, ..."
             in error.text
         )
-        assert offline("zoo.hub.cache.cached_problems") == [[str(snapshot), "5 of 6 files missing"]]
     assert hub.log == []
     assert weight(client(PULL, "hf:bob/offline", cache_dir=home / "hub")["path"]) == 0.0
 
@@ -341,8 +313,6 @@ def test_only_the_description_is_fetched_where_that_is_enough(hub, client, tmp_p
     published(hub, "bob/light")
     folder, commit = client("fetch", "bob/light", weights=False, cache_dir=tmp_path)
     assert not (Path(folder) / "model.safetensors").exists()
-    assert client("zoo.hub.cache.cached_problems", tmp_path) == []
-    assert not client("zoo.hub.download.is_cached", "bob/light", commit, tmp_path)
     where = client("locate", "hf:bob/light", cache_dir=tmp_path, weights=False)
     assert (where["package"]["config"]["name"], where["commit"]) == ("demo", commit)
     assert not (Path(folder) / "model.safetensors").exists()
@@ -648,21 +618,6 @@ def test_three_processes_pull_and_two_push_at_once(hub, client, tmp_path):
     assert hub.content("alice/busy") == folder_content(folders[results.index(won)])
 
 
-def test_what_killed_downloads_leave_is_found(hub, client, tmp_path):
-    published(hub, "bob/left")
-    pulled = client(PULL, "hf:bob/left", cache_dir=tmp_path)
-    blobs = Path(pulled["path"]).parents[1] / "blobs"
-    old, running = blobs / "aa.1234.incomplete", blobs / "bb.1234.incomplete"
-    foreign = tmp_path / "models--some--thing" / "blobs" / "cc.incomplete"
-    foreign.parent.mkdir(parents=True)
-    for part in (old, running, foreign):
-        part.write_bytes(b"part")
-    for part in (old, foreign):
-        os.utime(part, (1, 1))
-    found = client("zoo.hub.cache.cached_problems", tmp_path)
-    assert found == [[str(old), "left over from an interrupted download"]]
-
-
 @pytest.mark.exhaustive
 def test_the_lowest_client_that_is_allowed(hub, tmp_path):
     """The same round trip with the oldest client that pyproject.toml allows."""
@@ -681,12 +636,8 @@ def test_the_lowest_client_that_is_allowed(hub, tmp_path):
         for revision, value in [("v1", 1.0), (None, 2.0), (first["commit"][:8], 1.0)]:
             pulled = client(PULL, "hf:alice/low", revision=revision, token=ALICE)
             assert weight(pulled["path"]) == value
-        error = client.fail(PUSH, old, "alice/low", token=ALICE, parent=first["commit"])
-        assert error.kind == "PublishConflictError"
         hub.fault("preupload", before=lambda: published(hub, "alice/low", value=7.0))
         assert client.fail(PUSH, old, "alice/low", token=ALICE).kind == "PublishConflictError"
-        listed = client("zoo.hub.lookup.list_hub", token=ALICE)
-        assert "alice/low" in [entry["repo_id"] for entry in listed]
         hub.fault("GET", times=9, status=503)
         error = client.fail(PULL, "hf:alice/low", token=ALICE)
         assert error.kind == "HubUnreachableError"

@@ -293,10 +293,8 @@ def test_publishing_a_run_with_the_weights_of_timm(hub, tmp_path, capsys):
 
 def test_pull_makes_a_published_package_work_offline(hub, model, package, cache):
     hub.commit("alice/tiny", folder_content(package))
-    planned = zoo.pull("hf:alice/tiny", dry_run=True)
-    assert list(planned.backbones.values()) == [len(hub.content(REPO)["model.safetensors"])]
-    assert not list(cache.glob("models--*"))
-    assert zoo.pull("hf:alice/tiny").backbones == planned.backbones
+    pulled = zoo.pull("hf:alice/tiny")
+    assert list(pulled.backbones.values()) == [len(hub.content(REPO)["model.safetensors"])]
     hub.log.clear()
     assert_same_weights(zoo.load("hf:alice/tiny", offline=True), model)
     report = zoo.verify("hf:alice/tiny", deep=True, offline=True)

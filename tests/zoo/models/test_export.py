@@ -22,14 +22,13 @@ from torch import nn
 from components.datasets.puppets import Puppets
 from registry import load_config
 from registry.build import build_model
-from registry.contract import Batch, Encoding, Landmarks, Outputs
+from registry.contract import Batch, Landmarks, Outputs
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from zoo.errors import INCOMPATIBLE, IntegrityError
 from zoo.models import export as module
 from zoo.models.export import ExportError, export
-from zoo.models.features import features
 
 SIZE = 32
 SUFFIX = {"onnx": "onnx", "torch_export": "pt2"}
@@ -310,84 +309,6 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
         export(Toy(mean), tmp_path / "model.onnx", "onnx", images=puppets(1))
     expected = "the format onnx needs onnxruntime. Run pip install onnxruntime."
     assert str(raised.value) == expected
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("name", "some"),
-    [
-        # the side of each map, of 32 pixels
-        (
-            "keypointgan_puppets",
-            {"levels.0": 32, "levels.3": 4, "neck": 4, "up": 8, "up@3": 32, "merge.2": 32},
-        ),
-        ("factorized_puppets", {"encoder.net[0]": 16, "encoder.net[1]": 16}),
-        ("fomm_puppets_flow", {"hourglass": 16, "head": 16}),
-        ("monkeynet_puppets", {"hourglass": 32, "head": 32}),
-        ("imm_puppets", {"layers.0": 32, "layers.5": 32, "layers.7": 16, "layers.24": 4}),
-        ("lorenz_puppets", {"trunk.0": 16, "trunk.3": 16, "parts.0": 16}),
-        (
-            "factorized_puppets+timm",
-            {"encoder.backbone[0]": 16, "encoder.backbone[4]": 1, "encoder.head": 16},
-        ),
-        ("i2v_puppets", {"encoder.net[0]": 16}),
-    ],
-)
-def test_features_are_what_the_encoder_computes_on_its_way(name, some, tmp_path):
-    model, images = small(name), puppets(2)
-    encoder = getattr(model, "image_pipeline", model).encoder
-    with torch.no_grad():
-        maps = features(model, images)
-        assert some.items() <= {key: value.shape[-1] for key, value in maps.items()}.items()
-        assert list(maps)[-1] == "pose"
-        actual = encoder(images)
-        pose = actual.maps
-        assert torch.equal(maps["pose"], pose)
-        assert torch.equal(model.predict(images).landmarks.xy, read(model, maps["pose"]))
-        for key in some:
-            part, outputs = key.partition("[")[0].partition("@")[0], []
-            hook = encoder.get_submodule(part).register_forward_hook(
-                lambda module, args, output, outputs=outputs: outputs.append(output)
-            )
-            encoder(images)
-            hook.remove()
-            output = outputs[int(key.partition("@")[2] or 1) - 1]
-            if "[" in key:
-                output = output[int(key[:-1].partition("[")[2])]
-            assert torch.equal(maps[key], output)
-    assert not any(part._forward_hooks for part in model.modules())
-
-
-def read(model, pose):
-    return getattr(model, "image_pipeline", model).bottleneck(pose).xy
-
-
-def test_any_module_of_the_encoder_can_be_named():
-    model, images = small("fomm_puppets_flow"), puppets(1)
-    names = ["hourglass.ups.0", "hourglass.downs.1"]
-    maps = features(model, images, names)
-    assert list(maps) == ["hourglass.downs.1", "hourglass.ups.0", "pose"]  # as they are called
-    assert [value.shape[-1] for value in maps.values()] == [4, 8, 16]
-    maps["pose"].sum().backward()
-    assert model.encoder.head.weight.grad is not None
-    with pytest.raises(ExportError, match=r"'hourglas'\. Did you mean 'hourglass'\?"):
-        features(model, images, ["hourglas"])
-    with pytest.raises(ExportError, match="Toy has no encoder"):
-        features(Toy(mean), images)
-
-
-def test_layers_that_work_in_place_do_not_change_the_maps():
-    class Encoder(nn.Module):
-        def __init__(self):
-            super().__init__()
-            self.net = nn.Sequential(nn.Conv2d(3, 4, 1), nn.ReLU(inplace=True))
-
-        def forward(self, image):
-            return Encoding(maps=self.net(image))
-
-    maps = features(SimpleNamespace(encoder=Encoder()), puppets(1), ["net.0"])
-    assert maps["net.0"].min() < 0
-    assert torch.equal(maps["net.0"].relu(), maps["pose"])
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import shutil
 import subprocess
 import sys
@@ -31,7 +30,7 @@ from zoo.errors import (
     NoWeightsError,
     WeightsMismatchError,
 )
-from zoo.models.installed import matching, store
+from zoo.models.installed import store
 from zoo.package import writer as package_writer
 
 NAME = "factorized-bbc"
@@ -106,15 +105,12 @@ def in_new_process(script: str, *words: object, **environment: str):
 
 @pytest.mark.exhaustive
 def test_an_installed_run_predicts_in_a_new_process_offline(run, command):
-    hint = matching.install_hint(load_config(run / "config.json"), "factorized_bbc", run)
-    arguments = shlex.split(hint[-1], posix=os.name == "posix")
-    assert arguments == ["keypoint-zoo", "publish", str(run), "--install", NAME]
-    code, out, _ = command(*arguments[1:-1])  # the name is inferred
+    code, out, _ = command("publish", run, "--install", NAME)
     assert code == 0
     assert f'zoo.load("{NAME}")' in out
     assert not (run / "package").exists()
     script = f"""
-[entry] = zoo.list({NAME!r}, cached=True)
+[entry] = zoo.list({NAME!r}, pretrained=True)
 heavy = sorted({{"torch", "mmengine", "huggingface_hub"}} & set(sys.modules))
 import torch
 image = torch.rand(1, 3, 32, 32, generator=torch.Generator().manual_seed(0))
@@ -130,7 +126,7 @@ print(json.dumps([heavy, entry.weights, entry.license, entry.origin, xy.tolist()
 
 @pytest.mark.exhaustive
 def test_a_run_is_not_installed_by_a_dry_run_or_under_a_wrong_name(run, command):
-    assert command("publish", run, "--install", "--dry-run")[0] == 0
+    assert command("publish", run, "--install", NAME, "--dry-run")[0] == 0
     code, _, err = command("publish", run, "--install", "factorized-bbc-10")
     assert (code, err.count("\n")) == (6, 1)
     assert "num_landmarks is 3 instead of 10" in err
@@ -141,8 +137,8 @@ def test_a_run_is_not_installed_by_a_dry_run_or_under_a_wrong_name(run, command)
     "words",
     [
         ("publish", "run"),
-        ("publish", "run", "lab/name", "--install"),
-        ("publish", "run", "--out", "package", "--install"),
+        ("publish", "run", "lab/name", "--install", NAME),
+        ("publish", "run", "--out", "package", "--install", NAME),
         ("convert", "fomm", "file", "--out", "package", "--install", "fomm-vox"),
     ],
 )
@@ -152,39 +148,14 @@ def test_weights_that_are_passed_on_need_a_licence(command, words):
     assert "--license" in err
 
 
-@pytest.mark.parametrize(
-    ("config", "options", "name"),
-    [
-        ("factorized_bbc", {"num_landmarks": 20}, "factorized-bbc-20"),
-        ("fomm_vox", {"train.iterations": 5}, "fomm-vox"),
-        ("fomm_vox", {"num_landmarks": 11}, None),
-        ("factorized_puppets", {}, None),  # it has bundled weights
-    ],
-)
-def test_the_hint_names_the_entry_that_fits(config, options, name):
-    hint = matching.install_hint(load_config(config, options), config, Path("out"))
-    assert hint[1:] == ([f"keypoint-zoo publish out --install {name}"] if name else [])
-
-
-def test_the_entry_of_a_run_is_found_whatever_its_folder_is_called(monkeypatch):
-    family = {e.name: e for e in zoo.list("factorized-bbc-baseline*")}
-    monkeypatch.setattr(index, "all_entries", lambda: family)
-    assert len(family) > 1
-    for name, entry in family.items():
-        assert matching.find_entry_for_run(load_config(entry.config), Path("out")).name == name
-    with pytest.raises(InstallRefusedError, match="Give one: --install NAME"):
-        matching.find_entry_for_run(load_config("fomm_vox"), Path("out"))
-
-
 @pytest.mark.slow
 def test_install_replace_and_remove_a_package(packages, command):
     for key in ("first", "second"):
-        assert command("pull", packages / key, "--install")[0] == 0
+        assert command("pull", packages / key, "--install", NAME)[0] == 0
         assert contents(store.package_folder(NAME)) == contents(packages / key)
         assert f"package {packages / key}" in command("list", NAME)[1]
         assert f"package {packages / key}" in command("info", NAME)[1]
     assert len(list((store.home() / "weights").glob("*.json"))) == 1
-    assert command("pull", NAME, "--uninstall", "--dry-run")[0] == 0
     assert zoo.load(NAME).entry.license == "mit"
     assert command("pull", NAME, "--uninstall")[0] == 0
     assert not [path for path in contents(store.home()) if path.suffix != ".claim"]
@@ -216,33 +187,33 @@ def test_wrong_or_damaged_weights_leave_the_earlier_ones(packages, command, tmp_
 
 @pytest.mark.slow
 def test_a_failed_copy_keeps_the_earlier_weights_and_their_origin(packages, monkeypatch):
-    zoo.pull(packages / "first", install=True)
+    zoo.pull(packages / "first", install=NAME)
 
     def fail(*_):
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr(package_writer, "_write", fail)
     with pytest.raises(OSError, match="space"):
-        zoo.pull(packages / "second", install=True)
+        zoo.pull(packages / "second", install=NAME)
     assert contents(store.package_folder(NAME)) == contents(packages / "first")
     assert zoo.load(NAME).entry.origin == f"package {packages / 'first'}"
 
 
 @pytest.mark.slow
 def test_weights_damaged_after_installing_are_reported(packages, command, tmp_path):
-    root = zoo.pull(packages / "first", install=True).path
-    assert zoo.doctor(cache_dir=tmp_path) == []
+    root = zoo.pull(packages / "first", install=NAME).path
+    assert zoo.doctor() == []
     (root / "manifest.json").write_text("{")
     with pytest.raises(IntegrityError, match=f"pull {NAME} --uninstall"):
         zoo.load(NAME)
-    [finding] = zoo.doctor(cache_dir=tmp_path)
+    [finding] = zoo.doctor()
     assert finding.startswith(f"{NAME}: ")
     assert zoo.list(NAME)[0].weights == "installed"
     assert zoo.build(NAME).package is None
     with pytest.raises(InstallRefusedError, match="--uninstall"):
-        zoo.pull(packages / "second", install=True)
+        zoo.pull(packages / "second", install=NAME)
     assert command("pull", NAME, "--uninstall")[0] == 0
-    assert zoo.doctor(cache_dir=tmp_path) == []
+    assert zoo.doctor() == []
 
 
 @pytest.mark.slow
@@ -252,7 +223,7 @@ def test_packages_copied_by_hand_are_checked_too(packages, tmp_path):
     with pytest.raises(WeightsMismatchError, match=r"model\.bottleneck\.grid"):
         zoo.load(NAME)
     assert zoo.info("factorized-puppets").entry.weights == "bundled"
-    misfit, unused = zoo.doctor(cache_dir=tmp_path)
+    misfit, unused = zoo.doctor()
     assert "do not fit" in misfit
     assert "are not used" in unused
 
@@ -269,7 +240,7 @@ def test_convert_installs_the_authors_checkpoint(command, monkeypatch, tmp_path)
     assert model.entry.origin == f"checkpoint {file}"
     assert torch.equal(model.decoder.last.weight, golden.weights("generator")["final.weight"])
     file.write_bytes(file.read_bytes()[:1000])
-    code, _, err = command("convert", "fomm", file, "--config", "fomm-vox", "--install")
+    code, _, err = command("convert", "fomm", file, "--install", "fomm-vox")
     assert (code, err.count("\n")) == (2, 1)
     assert contents(store.home()) == before
 
@@ -307,7 +278,7 @@ found["missing"] = outcome("fomm-vox")
 found["info"] = [zoo.info(ref).entry.weights for ref in (name, "fomm-vox")]
 found["list"] = [[e.weights, e.origin] for e in zoo.list([name, "fomm-vox"])]
 found["build"] = zoo.build("autolink-puppets").entry.weights
-zoo.pull(sys.argv[2], install=True)
+zoo.pull(sys.argv[2], install=name)
 found["installed"] = outcome(name)
 print(json.dumps(found))
 """

@@ -75,12 +75,9 @@ def test_another_package_in_place_of_a_pinned_one_is_refused(registered):
 
 
 def test_pulling_copies_completely_or_not_at_all(registered, folder, tmp_path):
-    planned = zoo.pull("acme-tiny", dry_run=True)
     files = {p.relative_to(folder).as_posix(): p.stat().st_size for p in folder.rglob("*.*")}
-    assert planned.files == files
-    assert planned.path is None
     pulled = zoo.pull("acme-tiny", dest=tmp_path / "copy")
-    assert pulled.path == tmp_path / "copy"
+    assert (pulled.path, pulled.files) == (tmp_path / "copy", files)
     assert open_package(tmp_path / "copy").digest == pulled.digest == open_package(folder).digest
     zoo.pull("acme-tiny", dest=tmp_path / "copy")  # again: replaced by the same
     (tmp_path / "mine").mkdir()
@@ -99,7 +96,7 @@ def test_info_reads_no_weights(registered):
     assert reported.missing == ()
     with pytest.raises(IntegrityError, match=r"'acme-tiny': model\.safetensors is damaged"):
         zoo.load("acme-tiny")
-    assert [line for line in zoo.doctor(cache_dir=registered) if line.startswith("acme-tiny: ")]
+    assert [line for line in zoo.doctor() if line.startswith("acme-tiny: ")]
     report = zoo.verify("acme-tiny")
     assert not report.ok
     assert "damaged" in report.problems[0]
@@ -120,13 +117,11 @@ def test_what_is_known_of_an_entry_prints_in_a_few_lines(folder):
 def test_doctor_finds_and_removes_what_killed_writers_left(registered):
     left = registered / "bundled" / ".tiny.0123abcd.staging"
     left.mkdir()
-    assert f"left over: {left}" in zoo.doctor(cache_dir=registered)
+    assert f"left over: {left}" in zoo.doctor()
     assert left.exists()
-    zoo.doctor(fix=True, cache_dir=registered)
+    zoo.doctor(fix=True)
     assert not left.exists()
-    assert zoo.doctor(cache_dir=registered) == [
-        line for line in zoo.doctor(cache_dir=registered) if "left over" not in line
-    ]
+    assert zoo.doctor() == [line for line in zoo.doctor() if "left over" not in line]
 
 
 @pytest.mark.slow
@@ -158,17 +153,17 @@ def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, reg
     actual = {*dead[:3], *(dead[3].parent, old)}
     with exclusive_lock(top / ".live.claim"), atomic_write(run / "best.pth") as writing:
         writing.write_text("half")
-        message = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]
+        message = [line for line in zoo.doctor(top) if str(top) in line]
         assert sorted(message) == sorted(f"left over: {path}" for path in actual)
         assert all(path.exists() for path in actual)
-        zoo.doctor(top, fix=True, cache_dir="none")
+        zoo.doctor(top, fix=True)
         assert writing.read_text() == "half"
         assert living.is_dir()
         assert (top / ".live.claim").is_file()
     assert not any(path.exists() for path in actual)
     assert all(path.exists() for path in (*retained, run / "best.pth"))
     assert open_package(top / "gone").digest  # it is the only one
-    left = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]
+    left = [line for line in zoo.doctor(top) if str(top) in line]
     assert left == [f"left over: {living}"]  # whose writer is now gone, too
     with pytest.raises(NotADirectoryError, match="is not a folder"):
         zoo.doctor(run / "last.pth")
@@ -229,7 +224,6 @@ def test_stated_operations_are_those_of_the_layers(name):
 
 def test_every_function_that_is_promised_is_there():
     assert all(callable(getattr(zoo, name)) for name in zoo.__all__)
-    assert "pipelines/forecast" in zoo.architectures()
     assert ModelInfo is type(zoo.info("fomm-vox"))
     with pytest.raises(AttributeError, match="no attribute 'loda'"):
         _ = zoo.loda

@@ -86,7 +86,6 @@ def test_predicting_in_training_mode_changes_nothing(name, tmp_path):
     uses = [
         lambda: model.predict(PUPPET).landmarks.xy,
         lambda: zoo.predict(compiled, PUPPET).xy,
-        lambda: zoo.features(nn.DataParallel(compiled), images)["pose"],
         partial(model.animator(images[0]), images),
         lambda live=zoo.LivePredictor(compiled): live(PUPPET).xy,  # noqa: B008
     ]

@@ -253,10 +253,16 @@ def inside(tool, *words, monkeypatch):
 def test_rounded_weights_are_scored_anew(finished, tmp_path, monkeypatch):
     """What is scored is what is stored: the package, evaluated by hand, has the same figures."""
     folder = package_run.package_run(
-        finished, tmp_path / "half", license="mit", name="half", dtype=torch.float16
+        finished,
+        tmp_path / "half",
+        license="mit",
+        name="half",
+        dtype=torch.float16,
+        hardware="a Z3",
     )
     actual = open_package(folder)
     assert actual.config["weights"]["model.safetensors"]["dtype"] == "float16"
+    assert actual.config["training"]["hardware"] == "a Z3"
     cfg = load_config(finished / "config.json")
     expected = evaluate(load(folder), cfg, selection="last")
     assert [row["value"] for row in actual.evaluation["results"]] == pytest.approx(
@@ -272,19 +278,6 @@ def test_rounded_weights_are_scored_anew(finished, tmp_path, monkeypatch):
     assert [row["value"] for row in scored] == pytest.approx(
         [row["value"] for row in expected], rel=1e-4
     )
-    # which may then be given, instead of scoring once more
-    given = package_run.package_run(
-        finished,
-        tmp_path / "given",
-        license="mit",
-        name="given",
-        dtype=torch.float16,
-        metrics=rows,
-        hardware="an abacus",
-    )
-    again = open_package(given)
-    assert again.evaluation["results"][0]["value"] == scored[0]["value"]
-    assert again.config["training"]["hardware"] == "an abacus"
 
 
 @pytest.mark.parametrize("flag", [(), ("--checkpoint",)])
@@ -312,28 +305,22 @@ def test_scores_of_another_config_are_published_with_their_own_protocol(finished
     (work / "last.pth").write_bytes((finished / "last.pth").read_bytes())
     (tmp_path / "other.json").write_text(json.dumps(scored))
     rows = score(work, tmp_path / "other.json")
-    write_metrics(rows, tmp_path / "rows.json")
-    created = package_run.package_run(
-        work, tmp_path / "p", license="mit", name="p", metrics=tmp_path / "rows.json"
-    )
+    write_metrics(rows, work / "metrics.json")
+    created = package_run.package_run(work, tmp_path / "p", license="mit", name="p")
     (row,) = open_package(created).evaluation["results"]
     assert (row["protocol"], row["metric"], row["value"]) == ("mine", "psnr", rows[0]["value"])
     assert row["dataset"] == {"id": "puppets", "name": "puppets", "split": "test"}
     assert row["definition"].startswith("PSNR in dB")
     # rows that do not say it, and a config that does not either
     old = [{key: value for key, value in rows[0].items() if key != "of"}]
-    write_metrics(old, tmp_path / "rows.json")
+    write_metrics(old, work / "metrics.json")
     with pytest.raises(
-        ConfigError, match=r"rows\.json does not hold the rows .* keypoint-zoo eval"
+        ConfigError, match=r"metrics\.json does not hold the rows .* keypoint-zoo eval"
     ):
-        package_run.package_run(
-            work, tmp_path / "q", license="mit", name="q", metrics=tmp_path / "rows.json"
-        )
-    (tmp_path / "rows.json").write_text("not JSON")
-    with pytest.raises(ConfigError, match=r"rows\.json is not valid JSON: "):
-        package_run.package_run(
-            work, tmp_path / "q", license="mit", name="q", metrics=tmp_path / "rows.json"
-        )
+        package_run.package_run(work, tmp_path / "q", license="mit", name="q")
+    (work / "metrics.json").write_text("not JSON")
+    with pytest.raises(ConfigError, match=r"metrics\.json is not valid JSON: "):
+        package_run.package_run(work, tmp_path / "q", license="mit", name="q")
 
 
 def test_a_run_that_is_not_finished(finished, tmp_path):
@@ -368,13 +355,6 @@ def test_what_is_refused(finished, package, tmp_path):
         package_run.package_run(finished, package, license="mit")
     with pytest.raises(PublishRefusedError, match="licence"):
         package_run.package_run(finished, tmp_path / "out", license="")
-    with pytest.raises(ConfigError, match=r"no scores 'nowhere\.json'"):
-        package_run.package_run(finished, tmp_path / "out", license="mit", metrics="nowhere.json")
-    (tmp_path / "other.json").write_text('[{"protocol": "regression"}]')
-    with pytest.raises(ConfigError, match=r"does not hold the rows of a metrics\.json \(KeyErr"):
-        package_run.package_run(
-            finished, tmp_path / "out", license="mit", metrics=tmp_path / "other.json"
-        )
     assert not (tmp_path / "out").exists()
 
 
@@ -485,9 +465,7 @@ def test_a_plan_needs_no_network(finished, tmp_path):
         )
     planned, sent = process.stdout.strip().split("\n\n")
     message = process.stderr.splitlines()
-    address = f"{url}/alice/puppets"
-    assert not any("it is unknown" in line for line in message)
-    assert planned.splitlines()[-2:] == [f"{address}: nothing was sent", "exit 0"]
+    assert planned.splitlines()[-2:] == ["alice/puppets: nothing was sent", "exit 0"]
     assert sent.splitlines()[-1] == "exit 4"
     assert message[-1].startswith(f"error: {url} does not answer")
 

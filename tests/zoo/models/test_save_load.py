@@ -204,11 +204,7 @@ def test_half_precision_files_give_exactly_their_rounded_numbers(tmp_path):
     assert 0 < size - numbers < 130 * len(state)
 
 
-def test_parts_modes_and_overrides(saved):
-    parts = load_module.load(saved, components=("encoder", "bottleneck"))
-    assert list(parts) == ["encoder", "bottleneck"]
-    with pytest.raises(UnknownEntryError, match=r"no component 'encodr'\. It has encoder, "):
-        load_module.load(saved, components=("encodr",))
+def test_modes_and_overrides(saved):
     assert load_module.load(saved, train=True).training
     untrained = load_module.load(saved, pretrained=False)
     trained = load_module.load(saved)
@@ -226,11 +222,6 @@ def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(saved):
     assert "Weights do not fit pipelines/motion_transfer v1 of 'fomm': 2 shapes" in text
     assert "encoder.head.weight: file 50x19x7x7, model 60x19x7x7" in text
     assert "Overrides: {'encoder.num_landmarks': 12}. Nothing was loaded." in text
-    with pytest.warns(UserWarning, match="The rest stays untrained") as warned:
-        partly = load_module.load(saved, overrides={"encoder.num_landmarks": 12}, strict=False)
-    assert len(warned) == 1
-    assert partly.encoder.head.weight.shape[0] == 60
-    assert torch.equal(partly.decoder.last.weight, load_module.load(saved).decoder.last.weight)
 
 
 def test_another_version_of_an_architecture_is_refused(saved, monkeypatch):
@@ -307,8 +298,6 @@ def test_preprocessing_that_changed_is_seen(saved, monkeypatch):
     monkeypatch.setattr(preprocess, "fit_image", upside_down)
     report = zoo.verify(saved, deep=True)
     assert [problem.split()[0] for problem in report.problems] == ["preprocess"]
-    with pytest.raises(ValueError, match="against must be 'manifest' or 'hub', not 'Hub'"):
-        zoo.verify(saved, against="Hub")
 
 
 @pytest.mark.slow

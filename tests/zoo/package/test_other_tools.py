@@ -52,7 +52,7 @@ def test_an_edited_card_is_reported_and_rewritten_with_its_terms(tmp_path, monke
         monkeypatch.setattr("huggingface_hub.hf_api.api.endpoint", hub.url)
         hub.commit("alice/puppets", files)
         assert zoo.load("hf:alice/puppets").entry.name == "factorized-puppets"
-        assert main(["verify", "hf:alice/puppets", "--against", "hub"]) == 0
+        assert main(["verify", "hf:alice/puppets"]) == 0
         assert "note: README.md was edited" in capsys.readouterr().out
         copy = zoo.pull("hf:alice/puppets", dest=tmp_path / "copy").path
     assert main(["card", str(copy), "--write"]) == 0

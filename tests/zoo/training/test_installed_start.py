@@ -37,7 +37,7 @@ def workspace(tmp_path, monkeypatch):
 def regressor():
     cfg = load_config(CONFIG, NARROW)
     model = build_model(cfg)
-    zoo.pull(zoo.save(model, "package", name=ENTRY, license="mit", cfg=cfg), install=True)
+    zoo.pull(zoo.save(model, "package", name=ENTRY, license="mit", cfg=cfg), install=ENTRY)
     return model
 
 

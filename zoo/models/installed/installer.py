@@ -5,17 +5,15 @@ from __future__ import annotations
 import json
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
+from zoo.catalog.model_refs import Access
 from zoo.errors import InstallRefusedError, UnknownEntryError, ZooError
 from zoo.models.installed.matching import NOTHING_INSTALLED, check_package
 from zoo.models.installed.store import home, names, origin_file, package_folder, read_digest
-
-if TYPE_CHECKING:
-    from zoo.catalog.model_refs import Access
-    from zoo.package.reader import Package
+from zoo.package.reader import Package, adopt_edited_card
+from zoo.package.writer import staging_folder, write_package
 
 UNKNOWN_LICENSE = "unknown"  # the Hub's identifier, for weights that stay on this machine
 
@@ -58,8 +56,6 @@ def install(
     entry = find_installable_entry(name)
     from registry.io.atomic import atomic_write
     from zoo.models.load import load_package
-    from zoo.package.reader import adopt_edited_card
-    from zoo.package.writer import write_package
 
     package = adopt_edited_card(package)
     check_package(package, entry, origin, NOTHING_INSTALLED)
@@ -91,7 +87,7 @@ def installed_message(name: str) -> str:
     return f'installed in {package_folder(name)}; load it with zoo.load("{name}")'
 
 
-def uninstall(name: str, *, dry_run: bool = False) -> Path:
+def uninstall(name: str) -> Path:
     """Remove the weights installed under a name, even damaged ones, and return their folder.
 
     Raises:
@@ -104,10 +100,6 @@ def uninstall(name: str, *, dry_run: bool = False) -> Path:
             f"Installed: {', '.join(installed_names) or 'none'}."
         )
     root = home() / "weights" / name
-    if dry_run:
-        return root
-    from zoo.package.writer import staging_folder
-
     with staging_folder(root) as trash:  # one rename, so that readers never see half a package
         root.rename(trash / name)
         for record in root.parent.glob(f"{name}.{'[0-9a-f]' * 16}.json"):

@@ -1,17 +1,14 @@
-"""Matching packages and runs with entries by their architecture."""
+"""Checking that a package or a run has the architecture of an entry."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.errors import InstallRefusedError, WeightsMismatchError
-from zoo.models.installed.store import names
+from zoo.errors import WeightsMismatchError
 
 if TYPE_CHECKING:
     from zoo.package.reader import Package
@@ -69,52 +66,6 @@ def check_config(cfg: Mapping[str, Any], entry: Entry, origin: str) -> None:
     if entry.config is not None:
         differences = _compare_with_entry(_config_signature(cfg), entry)
         _raise_on_differences(differences, entry, origin, NOTHING_INSTALLED)
-
-
-def find_entry_for_run(cfg: Mapping[str, Any], work_dir: Path) -> Entry:
-    """Return the entry that a run's config belongs to: the closest with its model and dataset.
-
-    The variants of the config that the run's folder is named after are tried first.
-
-    Raises:
-        InstallRefusedError: there is none, or several are equally close.
-    """
-    matches = _find_closest(cfg, _find_variants(work_dir.resolve().name))
-    matches = matches or _find_closest(cfg, index.all_entries().values())
-    if len(matches) != 1:
-        problem = "has the model and dataset of no entry"
-        if matches:
-            problem = f"fits {', '.join(entry.name for entry in matches)} equally well"
-        raise InstallRefusedError(f"The run {work_dir} {problem}. Give one: --install NAME.")
-    return matches[0]
-
-
-def install_hint(cfg: Mapping[str, Any], config: str, work_dir: Path) -> list[str]:
-    """Return the lines that say how to install a finished run; none if no entry would take it.
-
-    Only the entries of the config that ``config`` or ``work_dir`` is named after are tried, since
-    reading every config takes seconds.
-
-    Args:
-        cfg: the resolved config of the run.
-        config: as typed: the name of a shipped config, a ``.py`` file or a run's config.json.
-        work_dir: the folder of the run.
-    """
-    from registry.runtime import shell
-
-    matches = _find_closest(
-        cfg, _find_variants(Path(config).stem) or _find_variants(work_dir.resolve().name)
-    )
-    if not matches or matches[0].weights != "none":
-        return []
-    name = matches[0].name
-    arguments = ["keypoint-zoo", "publish", str(work_dir), "--install", name]
-    command = shell.join(arguments)
-    replacement_note = ", in place of the installed ones" if name in names() else ""
-    return [
-        f'To load these weights with zoo.load("{name}") on this machine{replacement_note}:',
-        command,
-    ]
 
 
 def _raise_on_differences(differences: list[str], entry: Entry, origin: str, advice: str) -> None:
@@ -186,35 +137,3 @@ def _find_differences(
             yield f"{key[1:]} is {actual!r:.60} instead of {expected!r:.60}"
 
     return list(compare(actual_config, expected_config, ""))
-
-
-def _find_variants(config_name: str) -> list[Entry]:
-    """Return the entries that use the config of that name, with or without options."""
-    stem = config_name.replace("-", "_")
-    return [
-        entry
-        for entry in index.all_entries().values()
-        if entry.config is not None and entry.config.stem == stem
-    ]
-
-
-def _find_closest(cfg: Mapping[str, Any], candidates: Iterable[Entry]) -> list[Entry]:
-    """Return the entries with a config's model and dataset that differ least from it otherwise."""
-    from registry.errors import ConfigError
-
-    distances = []
-    for entry in candidates:
-        if entry.config is None or entry.architecture != cfg["model"]["type"]:
-            continue
-        with suppress(ConfigError):  # a plugin's broken config does not affect other entries
-            entry_cfg = _load_entry_config(entry, cfg["model"])
-            same_data = _dataset_type(cfg) == _dataset_type(entry_cfg)
-            if same_data and _config_signature(cfg) == _config_signature(entry_cfg):
-                distances.append((len(_find_differences(cfg, entry_cfg)), entry))
-    min_distance = min((distance for distance, _ in distances), default=0)
-    return [entry for distance, entry in distances if distance == min_distance]
-
-
-def _dataset_type(cfg: Mapping[str, Any]) -> Any:
-    dataset = cfg["data"].get("train") or cfg["data"].get("prior") or {}
-    return dataset.get("frame_dataset", dataset).get("type")

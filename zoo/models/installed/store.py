@@ -13,14 +13,10 @@ import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from zoo.catalog.entry import Entry
 from zoo.errors import AmbiguousReferenceError, ZooError
 from zoo.package import schema, strict_json
-
-if TYPE_CHECKING:
-    pass
 
 
 def home() -> Path:

@@ -1,20 +1,18 @@
-"""Publishing a model, a run or a package: on the Hub, or under an entry's name on this machine."""
+"""Publishing a model, a run or a package on the Hub."""
 
 from __future__ import annotations
 
 import os
 import tempfile
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from zoo.hub import cache, upload
 from zoo.hub.lookup import complete_repo_id
 from zoo.hub.upload import PushResult
-from zoo.models.info import ModelInfo, info
-from zoo.models.installed import installer, matching
-from zoo.package.reader import is_run, open_package
+from zoo.models.installed import installer
+from zoo.package.reader import is_run
 from zoo.package.schema import to_entry_name
 
 if TYPE_CHECKING:  # a package is uploaded without torch, so the functions import what needs it
@@ -29,7 +27,6 @@ def push(
     branch: str | None = None,
     tag: str | None = None,
     create_pr: bool = False,
-    parent: str | None = None,
     message: str | None = None,
     replace: bool = True,
     dry_run: bool = False,
@@ -53,7 +50,6 @@ def push(
         branch: instead of main; created from main if missing.
         tag: tag for the commit; must not exist yet.
         create_pr: open a pull request instead.
-        parent: the commit that you started from, if not the current head.
         message: first line of the commit message.
         replace: False publishes only to a repository that is empty or has the same weights.
         dry_run: only return what would be sent; the whole package, if the Hub cannot be reached.
@@ -81,7 +77,6 @@ def push(
             branch=branch,
             tag=tag,
             create_pr=create_pr,
-            parent=parent,
             message=message,
             replace=replace,
             dry_run=dry_run,
@@ -132,80 +127,3 @@ def _find_license(model: Any, text: str | None) -> dict[str, str | None]:
         "such as license='apache-2.0'."
     )
     return {"license": installer.UNKNOWN_LICENSE}
-
-
-@dataclass(frozen=True, slots=True)
-class PublishedRun:
-    """What :func:`publish_run` has made, or would make."""
-
-    folder: Path  # of the package
-    details: ModelInfo
-    entry_name: str | None  # under which it is installed
-    pushed: PushResult | None
-
-
-def publish_run(
-    work_dir: Path,
-    dest: str | Path | None,
-    repo_id: str | None,
-    *,
-    name: str | None = None,
-    checkpoint_name: str = "last.pth",
-    install: str | bool | None = None,
-    private: bool | None = None,
-    tag: str | None = None,
-    dry_run: bool = False,
-    announce: Callable[[str], None] | None = None,
-    **options: Any,
-) -> PublishedRun:
-    """Package a finished run, and then install it, upload it, or both.
-
-    Args:
-        work_dir, name, checkpoint_name, **options: as for ``package_run``.
-        dest: the package, which is replaced; None keeps only the installed one.
-        repo_id: ``owner/name``; None uploads nothing.
-        install: the entry whose weights it becomes; True for that of its config.
-        private, tag, announce: as for :func:`push`.
-        dry_run: write the package, but install nothing and stay offline.
-
-    Raises:
-        ConfigError, ZooError: the run is unfinished, does not fit the entry, or cannot be uploaded.
-    """
-    from zoo.models.publishing.package_run import package_run
-
-    origin = f"run {work_dir.absolute()}"
-    if checkpoint_name != "last.pth":
-        origin += f" ({checkpoint_name})"
-    entry_name = _find_entry_name(work_dir, install, origin) if install else None
-    with tempfile.TemporaryDirectory() as temporary:
-        folder = package_run(
-            work_dir,
-            dest or Path(temporary, "package"),
-            name=name or entry_name,
-            checkpoint_name=checkpoint_name,
-            repo_id=repo_id,
-            overwrite=True,
-            **options,
-        )
-        details = info(folder)
-        if entry_name is not None:
-            root = installer.install(open_package(folder), entry_name, origin, dry_run=dry_run)
-            folder = folder if dest else root
-    pushed = None
-    if repo_id is not None and dry_run:
-        pushed = upload.plan_push(folder, repo_id, private=private, tag=tag)
-    elif repo_id is not None:
-        pushed = upload.push(folder, repo_id, private=private, tag=tag, announce=announce)
-    return PublishedRun(folder, details, entry_name, pushed)
-
-
-def _find_entry_name(work_dir: Path, install: str | bool, origin: str) -> str:
-    """Return the entry that a run is to be installed as, after checking that its config fits."""
-    from registry.config.loader import load_config
-
-    cfg = load_config(work_dir / "config.json")
-    if not isinstance(install, str):
-        install = matching.find_entry_for_run(cfg, work_dir).name
-    entry = installer.find_installable_entry(install)
-    matching.check_config(cfg, entry, origin)
-    return entry.name

@@ -72,17 +72,15 @@ def read_history(
     name: str,
     repo_id: str | None,
     scores: Scores | None = None,
-    metrics: str | Path | None = None,
     image: str | Path | None = None,
     hardware: str | None = None,
-    commit: str | None = None,
 ) -> History:
     """Return the history of a checkpoint of a run.
 
     Args:
         model, cfg, checkpoint_file, saved: its pipeline, resolved config, file and content.
         scores: by default those of the run, if they were measured with this checkpoint.
-        name, repo_id, metrics, image, hardware, commit: as for ``package_run``.
+        name, repo_id, image, hardware: as for ``package_run``.
 
     Raises:
         ConfigError: the scores cannot be read.
@@ -121,7 +119,7 @@ def read_history(
         ]
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(
-            f"{metrics or work_dir / 'metrics.json'} does not hold the rows of a metrics.json "
+            f"{work_dir / 'metrics.json'} does not hold the rows of a metrics.json "
             f"({error!r}). Write them again: keypoint-zoo evaluate "
             f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
@@ -142,7 +140,7 @@ def read_history(
         "config": config.name if config is not None else None,
         "overrides": overrides,
         "base": ", ".join(sorted(bases)) or None,
-        "commit": commit or _library_commit(),
+        "commit": _library_commit(),
         **describe_fit(work_dir),
     }
     training = {key: value for key, value in training.items() if value not in (None, {}, [])}
