@@ -45,6 +45,14 @@ def migrate_config(cfg: Mapping[str, Any], release: object = None) -> Node:
     return current
 
 
+def migrate_package_config(config: Node) -> Node:
+    """Return a package's config.json without former keys; what is malformed stays so."""
+    if not isinstance(preprocess := config.get("preprocess"), Mapping):
+        return config
+    kept = {key: value for key, value in preprocess.items() if ("data", key) not in FORMER_KEYS}
+    return {**config, "preprocess": kept}
+
+
 def migrate_architecture(architecture: Mapping[str, Any]) -> Node:
     """Return the ``architecture`` of a package, with ``type`` and ``args`` in today's form."""
     if "type" in architecture["args"]:

@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from registry.errors import as_library_error, format_error
+from registry.io import folders
 from registry.io.hub_models import COMMITS, WEIGHTS_FILE, download_command
-from zoo.package.backbones import file_sha256
 from zoo.package.schema import LIBRARY_VERSION
 
 if TYPE_CHECKING:
@@ -304,7 +304,7 @@ def _check_backbone(repo_id: str) -> Outcome:
         return "note", f"not in {cache.cache_root()}; it is downloaded {when}"
     # the client names a file by its sha256, except on systems without symbolic links
     blob = file.resolve()
-    is_intact = not re.fullmatch("[0-9a-f]{64}", blob.name) or file_sha256(blob) == blob.name
+    is_intact = not re.fullmatch("[0-9a-f]{64}", blob.name) or folders.sha256(blob) == blob.name
     try:
         with safe_open(file, "numpy"):
             pass

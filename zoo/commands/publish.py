@@ -132,8 +132,6 @@ def run(
     if repo is None:
         return CommandResult(document, lines)
     if dry_run:
-        pushed = upload.plan_push(folder, repo, private=private, tag=tag)
-    else:
-        pushed = upload.push(folder, repo, private=private, tag=tag, announce=notice)
-    lines.append(f"{pushed.url}: nothing was sent" if dry_run else pushed.url)
-    return CommandResult({**document, "push": pushed}, lines)
+        return CommandResult(document, [*lines, f"{repo}: nothing was sent"])
+    pushed = upload.push(folder, repo, private=private, tag=tag, announce=notice)
+    return CommandResult({**document, "push": pushed}, [*lines, pushed.url])

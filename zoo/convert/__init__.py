@@ -195,5 +195,5 @@ def _write_safetensors(state: dict[str, Tensor], out: Path, license: str, overwr
     with claim_file(out, wait=True), atomic_write(out, sync=True) as temp_path:
         if out.exists() and not overwrite:
             raise FileExistsError(f"'{out}' already exists. Give another --out.")
-        temp_path.write_bytes(to_bytes(state, {"license": license}))
+        temp_path.write_bytes(to_bytes(state, "license", license))
     return out

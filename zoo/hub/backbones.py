@@ -11,6 +11,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 
+from registry.io import folders
 from registry.io.hub_models import download_command
 from registry.io.hub_retries import with_reconnects, with_retries
 from zoo.catalog.model_refs import Access
@@ -18,7 +19,7 @@ from zoo.errors import IntegrityError, NotCachedError, ZooError
 from zoo.hub import cache, lookup
 from zoo.hub.client import MAX_RESPONSE_BYTES, progress_bars, translate_hub_errors
 from zoo.hub.download import is_offline
-from zoo.package.backbones import BackboneReference, file_sha256, get_references
+from zoo.package.backbones import BackboneReference, get_references
 
 log = logging.getLogger("keypoint_zoo")
 
@@ -112,6 +113,6 @@ def _find_problem(file: Path, reference: BackboneReference) -> str | None:
     """Return how a file differs from the referenced one; None if it does not."""
     if (size := file.stat().st_size) != reference.size:
         return f"it has {size} bytes instead of {reference.size}"
-    if (sha256 := file_sha256(file)) != reference.sha256:
+    if (sha256 := folders.sha256(file)) != reference.sha256:
         return f"its sha256 is {sha256[:8]}... instead of {reference.sha256[:8]}..."
     return None

@@ -235,10 +235,10 @@ def _describe_account(token: str | None) -> str:
 
 
 @contextlib.contextmanager
-def progress_bars(show: bool = True) -> Iterator[None]:
+def progress_bars() -> Iterator[None]:
     """Let the client show its progress bars only on a terminal; its own variable has priority."""
     configurable = constants.HF_HUB_DISABLE_PROGRESS_BARS is None
-    hide = configurable and not (show and sys.stderr.isatty()) and not are_progress_bars_disabled()
+    hide = configurable and not sys.stderr.isatty() and not are_progress_bars_disabled()
     if hide:
         disable_progress_bars()
     try:

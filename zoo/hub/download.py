@@ -6,7 +6,6 @@ sizes, so callers of :func:`download_snapshot` must verify the package afterward
 
 from __future__ import annotations
 
-import contextlib
 import logging
 from dataclasses import replace
 from functools import partial
@@ -15,16 +14,16 @@ from pathlib import Path
 import huggingface_hub as hf
 from huggingface_hub import constants
 
+from registry.io.atomic import atomic_write
 from registry.io.hub_retries import with_reconnects
 from zoo.catalog.model_refs import Access
-from zoo.errors import HubUnreachableError, IntegrityError, ZooError
+from zoo.errors import HubUnreachableError, IntegrityError
 from zoo.hub import cache, lookup
 from zoo.hub.client import (
     MAX_RESPONSE_BYTES,
     progress_bars,
     translate_hub_errors,
 )
-from zoo.hub.lookup import check_commit
 from zoo.package.reader import FILE_PATTERNS, Package, open_package
 
 log = logging.getLogger("keypoint_zoo")
@@ -52,7 +51,7 @@ def download_snapshot(repo_id: str, access: Access, *, weights: bool = True) -> 
     commit = lookup.resolve_commit(repo_id, access)
     snapshot = _download_commit(repo_id, commit, access, weights)
     if commit != access.revision:
-        _record_revision(repo_id, commit, access, weights)
+        _record_revision(snapshot, access.revision or "main", repo_id)
     return snapshot, commit
 
 
@@ -86,38 +85,19 @@ def _download_commit(repo_id: str, commit: str, access: Access, weights: bool) -
         ) from error.__cause__
 
 
-def _record_revision(repo_id: str, commit: str, access: Access, weights: bool) -> None:
-    """Have the client record the commit of a branch or tag, which offline mode needs.
+def _record_revision(snapshot: Path, revision: str, repo_id: str) -> None:
+    """Note the commit of a branch or tag as the client does, which offline mode needs.
 
-    The client does so when a file is requested by that name. This comes after the download, so
-    that an interrupted download leaves the previous commit usable offline.
+    This comes after the download, so that an interrupted one leaves the previous commit usable.
     """
-    revision = access.revision or "main"
-    previous = cache.find_snapshot(repo_id, revision, access.cache_dir)
-    if previous is not None and previous.name == commit:
-        return
-    # The package itself is complete, so a failure here (a read-only cache) is only a warning.
-    with contextlib.suppress(ZooError, OSError):
-        with translate_hub_errors(repo_id, revision, access.token), progress_bars(False):
-            manifest = hf.hf_hub_download(
-                repo_id,
-                "manifest.json",
-                revision=revision,
-                cache_dir=cache.cache_root(access.cache_dir),
-                token=access.token,
-            )
-        snapshot = Path(manifest).parent
-        if snapshot != previous:  # else the request failed, and the client answered from its cache
-            if snapshot.name != commit:  # the branch has just moved; offline mode follows it
-                _download_commit(repo_id, check_commit(repo_id, snapshot.name), access, weights)
-            if cache.find_snapshot(repo_id, revision, access.cache_dir) == snapshot:
-                return
-    log.warning(
-        "Could not record '%s' of %s in the cache. To use it offline, give revision='%s'.",
-        revision,
-        repo_id,
-        commit,
-    )
+    file, commit = snapshot.parents[1] / "refs" / revision, snapshot.name
+    try:
+        if not (file.is_file() and file.read_bytes() == commit.encode()):
+            with atomic_write(file) as temporary:
+                temporary.write_bytes(commit.encode())
+    except OSError:  # the package itself is complete, as in a cache that is read-only
+        advice = f"To use it offline, give revision='{commit}'."
+        log.warning("Could not record '%s' of %s in the cache. %s", revision, repo_id, advice)
 
 
 def download_package(repo_id: str, access: Access, *, weights: bool = True) -> tuple[Package, str]:

@@ -68,23 +68,6 @@ class _BranchHead:
     tree: dict[str, Any] = field(default_factory=dict)  # path -> the client's file info
 
 
-def plan_push(
-    source: str | Path, repo_id: str, *, private: bool | None = None, tag: str | None = None
-) -> PushResult:
-    """Return what :func:`push` would send to a new repository, without contacting the Hub.
-
-    Raises:
-        PublishRefusedError: the package cannot be published.
-    """
-    cache.check_names(repo_id, tag)
-    package = open_package(source)
-    check_publishable(package)
-    content = address_card(_read_files(package), repo_id)
-    files, _ = _diff_files(content, _BranchHead(repo_id, None, None))
-    visibility = "private" if _is_private(private) else "public"
-    return PushResult(repo_id, "", f"{constants.ENDPOINT}/{repo_id}", files, visibility, True)
-
-
 def push(
     source: str | Path,
     repo_id: str,

@@ -168,7 +168,7 @@ def load_package(
     referenced = {key: pretrained[key] for key in model.state_dict() if key in pretrained}
     load_weights(
         model,
-        referenced | read_tensors(package.weights, package.tensors),
+        referenced | read_tensors(package.weights),
         architecture=package.config["architecture"],
         name=package.config["name"],
         overrides=overrides,
@@ -266,13 +266,12 @@ def _build_from_package(
         entry=entry,
         keypoints=config["keypoints"],
         preprocess=Preprocess.from_record(read_package_framing(config)),
-        package=replace(package, config=config, weights=bytearray(), golden=bytearray()),
+        package=replace(package, config=config, weights=b"", golden=b""),
     )
 
 
 def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:
-    tensors: list[Any] = [*package.tensors.values(), *pretrained.values()]
-    return sum(math.prod(tensor.shape) for tensor in tensors)
+    return package.num_values + sum(tensor.numel() for tensor in pretrained.values())
 
 
 def _has_pruned_backbone(node: Any) -> bool:

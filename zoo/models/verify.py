@@ -11,7 +11,6 @@ from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package
 from zoo.models.locate import locate, locate_backbones
 from zoo.package.golden_outputs import compare_golden, read_golden
-from zoo.package.reader import EditedPackage
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +70,7 @@ def verify(ref: str | os.PathLike[str], *, deep: bool = False, **access: Any) ->
                 if not value <= tolerance
             ]
     notes: tuple[str, ...] = ()
-    if isinstance(located.package, EditedPackage):
+    if located.package.edited_card is not None:
         notes = ("README.md was edited after it was published, so it differs from the manifest.",)
         checked -= 1
     return VerifyResult(not problems, located.package.digest, problems, checked, differences, notes)

@@ -6,13 +6,9 @@ They are the ``backbones`` of a config.json of format 2. The tensors below a ref
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
-
-from zoo.package.reader import CHUNK_BYTES
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,12 +44,3 @@ def count_parameters(config: Mapping[str, Any]) -> int:
     """Return the number of parameters of a package's model, referenced ones included."""
     stored: int = config["weights"]["model.safetensors"]["parameters"]
     return stored + sum(reference.parameters for reference in get_references(config))
-
-
-def file_sha256(file: Path) -> str:
-    """Return the sha256 of a file of any size."""
-    hasher = hashlib.sha256()
-    with file.open("rb") as stream:
-        while chunk := stream.read(CHUNK_BYTES):
-            hasher.update(chunk)
-    return hasher.hexdigest()

@@ -15,7 +15,7 @@ from registry.composition.published import infer_as_published
 from registry.contract import Batch
 from registry.image_size import ImageSize, as_pair
 from registry.runtime.modules import eval_mode
-from zoo.package.safetensors_io import Buffer, read_header, read_tensors
+from zoo.package.safetensors_io import read_header, read_tensors
 
 TOLERANCE = 1e-3  # other CPUs and thread counts round differently
 MIN_FLOPS = 100  # with fewer, the model has passed over the blank image on which they are counted
@@ -159,11 +159,11 @@ def compare_golden(model: Any, golden: Mapping[str, Tensor]) -> dict[str, float]
     return differences
 
 
-def read_golden(data: Buffer) -> tuple[dict[str, Tensor], float]:
+def read_golden(data: bytes) -> tuple[dict[str, Tensor], float]:
     """Return the tensors of ``golden.safetensors`` and its tolerance, at most 0.1."""
-    infos, metadata = read_header(data, "golden.safetensors")
+    _, metadata = read_header(data, "golden.safetensors")
     tolerance = min(float(metadata.get("tolerance", TOLERANCE)), 0.1)
-    return read_tensors(data, infos), tolerance
+    return read_tensors(data), tolerance
 
 
 def probe_landmarks(model: Any, image_size: ImageSize | None) -> Any:

@@ -14,18 +14,15 @@ import math
 import os
 import re
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from functools import partial
-from mmap import mmap
 from pathlib import Path
 from typing import Any
 
 from zoo import errors
 from zoo.errors import IncompleteEntryError, IntegrityError, PublishRefusedError, ZooError
 from zoo.package import schema
-from zoo.package.safetensors_io import DTYPES, Buffer, TensorInfo, read_header
+from zoo.package.safetensors_io import read_header
 from zoo.package.strict_json import canonical_json, parse_json, read_json, validate_schema
 from zoo.package.writer import folder_state, temporary_folders
 
@@ -42,7 +39,6 @@ PICKLE_PATTERNS = ("*.bin", "*.pt", "*.pth", "*.pkl", "*.pickle", "*.ckpt", "*.t
 
 MAX_FILES = 64
 MAX_SMALL_FILE_BYTES = 32 << 20  # for files that do not hold tensors
-CHUNK_BYTES = 8 << 20  # read at a time
 
 
 TOKEN_PATTERN = re.compile(rb"hf_[A-Za-z0-9]{30,}")
@@ -60,25 +56,19 @@ class Package:
     evaluation: dict[str, Any] = field(repr=False)
     manifest: dict[str, Any] = field(repr=False)
     digest: str  # sha256 of the manifest, which identifies the whole content
-    # name -> what model.safetensors stores, in the order of its bytes
-    tensors: dict[str, TensorInfo] = field(default_factory=dict, repr=False)
+    num_values: int = 0  # in model.safetensors
     # the verified bytes of the two safetensors files; empty if the weights were not requested
-    weights: Buffer = field(default_factory=bytearray, repr=False)
-    golden: Buffer = field(default_factory=bytearray, repr=False)
-
-
-@dataclass(frozen=True, slots=True)
-class EditedPackage(Package):
-    """A package whose card was edited on the Hub, and so differs from its manifest."""
-
-    card: bytes = field(default=b"", repr=False)
+    weights: bytes = field(default=b"", repr=False)
+    golden: bytes = field(default=b"", repr=False)
+    # its card, if that was edited on the Hub, and so differs from the manifest
+    edited_card: bytes | None = field(default=None, repr=False)
 
 
 def adopt_edited_card(package: Package) -> Package:
     """Return a package with the manifest and digest of its copies, which list any edited card."""
-    if not isinstance(package, EditedPackage):
+    if package.edited_card is None:
         return package
-    manifest = manifest_with_card(package.manifest, package.card)
+    manifest = manifest_with_card(package.manifest, package.edited_card)
     digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
     return replace(package, manifest=manifest, digest=digest)
 
@@ -94,7 +84,7 @@ def open_package(
     name: str | None = None,
     *,
     weights: bool = True,
-    links: Path | bool | None = None,
+    links: bool | None = None,
     edited: str | None = None,
 ) -> Package:
     """Verify a package folder against its manifest and return its content.
@@ -106,8 +96,7 @@ def open_package(
         name: the entry's name in messages; default: that of the folder.
         weights: also read and check the weights.
         links: True for a snapshot in the Hub client's cache, whose files may be links to anywhere;
-            their digests verify the content. A folder allows links into it only. By default, only
-            such a snapshot may have links.
+            their digests verify the content. By default, such a snapshot is recognized.
         edited: a file that its owner has changed; it is not checked.
 
     Raises:
@@ -126,7 +115,7 @@ def open_package(
 
 
 def _read_package(
-    root: Path, name: str | None, weights: bool, links: Path | bool | None, edited: str | None
+    root: Path, name: str | None, weights: bool, links: bool | None, edited: str | None
 ) -> Package:
     where = f"'{name or root.absolute().name}'"  # absolute(), so that "dir:." has a name
     root = _resolve_folder(root)
@@ -144,47 +133,42 @@ def _read_package(
         )
     _check_file_names(manifest["files"], where)
     _check_files_present(root, manifest["files"], where, links, weights)
-    is_from_hub = links is True or (root / ".gitattributes").is_file()  # each repository has one
+    is_from_hub = links or (root / ".gitattributes").is_file()  # each repository has one
     card = _read_edited_card(root / "README.md", manifest) if is_from_hub else None
     unchecked = {edited} if card is None else {edited, "README.md"}
-    contents: dict[str, Buffer] = {}
+    contents: dict[str, bytes] = {}
     for path, record in sorted(manifest["files"].items()):
         if path not in unchecked and (weights or path != "model.safetensors"):
             contents[path] = _read_verified(root / path, record, where)
-    config = parse_json(bytes(contents["config.json"]), f"{where}: config.json")
-    schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
-    schema.check_library(config, f"{where}: config.json")
-    validate_schema(config, schema.CONFIG_SCHEMA, f"{where}: config.json")
-    schema.check_config(config, where)
+    config = schema.parse_config(contents["config.json"], where)
     if config["name"] != manifest["name"]:
         raise IntegrityError(
             f"{where}: manifest.json belongs to '{manifest['name']}', config.json to "
             f"'{config['name']}'. Fetch the package again."
         )
-    evaluation = parse_json(bytes(contents["evaluation.json"]), f"{where}: evaluation.json")
+    evaluation = parse_json(contents["evaluation.json"], f"{where}: evaluation.json")
     schema.check_evaluation(evaluation, where)
     digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
-    make_package = partial(Package) if card is None else partial(EditedPackage, card=card)
     if not weights:
-        return make_package(root, config, evaluation, manifest, digest)
+        return Package(root, config, evaluation, manifest, digest, edited_card=card)
     data, golden = contents["model.safetensors"], contents["golden.safetensors"]
     read_header(golden, f"{where}: golden.safetensors")
     tensors, metadata = read_header(data, f"{where}: model.safetensors")
-    config_sha256 = hashlib.sha256(bytes(contents["config.json"])).hexdigest()
+    config_sha256 = hashlib.sha256(contents["config.json"]).hexdigest()
     if metadata.get("config_sha256") != config_sha256:
         raise IntegrityError(
             f"{where}: config.json does not belong to these weights (they were made for config "
             f"{str(metadata.get('config_sha256'))[:8]}, found {config_sha256[:8]})."
         )
     declared = config["weights"]["model.safetensors"]
-    num_values = sum(math.prod(info.shape) for info in tensors.values())
+    num_values = sum(map(math.prod, tensors.values()))
     # a lower bound only: the file also holds buffers, which are not parameters
     if len(tensors) != declared["tensors"] or num_values < declared["parameters"]:
         raise IntegrityError(
             f"{where}: model.safetensors has {len(tensors)} tensors with {num_values} numbers, "
             f"but config.json states {declared['tensors']} with {declared['parameters']}."
         )
-    return make_package(root, config, evaluation, manifest, digest, tensors, data, golden)
+    return Package(root, config, evaluation, manifest, digest, num_values, data, golden, card)
 
 
 def _is_hub_snapshot(root: Path) -> bool:
@@ -251,7 +235,7 @@ def _check_file_names(files: Mapping[str, Any], where: str) -> None:
 
 
 def _check_files_present(
-    root: Path, files: Mapping[str, Any], where: str, links: Path | bool | None, weights: bool
+    root: Path, files: Mapping[str, Any], where: str, links: bool, weights: bool
 ) -> None:
     required = [path for path in files if weights or path != "model.safetensors"]
     if missing := [path for path in required if not os.path.lexists(root / path)]:
@@ -276,42 +260,25 @@ def _check_files_present(
             _check_regular_file(file, links, where)
 
 
-def _check_regular_file(file: Path, links: Path | bool | None, where: str) -> Path:
+def _check_regular_file(file: Path, links: bool, where: str) -> Path:
     """Return ``file`` after checking that it is a regular file, or a link that ``links`` allows."""
     real, expected = file.resolve(), file.parent.resolve() / file.name
-    allowed = real == expected or links is True or real.parent == links
-    if file.parent.is_symlink() or not allowed:
+    if file.parent.is_symlink() or not (links or real == expected):
         raise IntegrityError(f"{where}: '{file}' is a link. A package may hold plain files only.")
     if not real.is_file():
         raise IntegrityError(f"{where}: '{file}' is not a plain file.")
     return file
 
 
-def _read_and_hash(file: Path, size: int) -> tuple[Buffer, str]:
-    """Return a file's content and sha256; one chunk is hashed while the next is read."""
-    if size <= CHUNK_BYTES:
-        content = bytearray(file.read_bytes())
-        return content, hashlib.sha256(content).hexdigest()
-    hasher = hashlib.sha256()
-    data = mmap(-1, size)  # unlike a bytearray, it is not zero-filled up front
-    offset = 0
-    with file.open("rb", buffering=0) as stream, ThreadPoolExecutor(1) as worker:
-        view = memoryview(data)
-        while count := stream.readinto(view[offset : offset + CHUNK_BYTES]):
-            worker.submit(hasher.update, view[offset : offset + count])
-            offset += count
-    return data, hasher.hexdigest()
-
-
-def _read_verified(file: Path, record: Mapping[str, Any], where: str) -> Buffer:
+def _read_verified(file: Path, record: Mapping[str, Any], where: str) -> bytes:
     """Read a file and compare its size and sha256 with its record in the manifest."""
     expected_sha256, size = record["sha256"], file.stat().st_size
     if file.suffix != ".safetensors" and size > MAX_SMALL_FILE_BYTES:
         raise IntegrityError(f"{where}: {file.name} is larger than {MAX_SMALL_FILE_BYTES} bytes.")
     problem = f"it has {size} bytes instead of {record['size']}"
     if size == record["size"]:
-        data, sha256 = _read_and_hash(file, size)
-        if sha256 == expected_sha256:
+        data = file.read_bytes()
+        if (sha256 := hashlib.sha256(data).hexdigest()) == expected_sha256:
             return data
         problem = f"its sha256 is {sha256[:8]}... instead of {expected_sha256[:8]}..."
     if file.suffix != ".safetensors" and file.is_file():
@@ -331,11 +298,10 @@ def _read_verified(file: Path, record: Mapping[str, Any], where: str) -> Buffer:
 
 
 def check_publishable(package: Package) -> None:
-    """Check that a package has a licence and holds nothing private or broken.
+    """Check that a package has a licence and holds nothing private.
 
     Raises:
-        PublishRefusedError: it has no licence, leftovers, a token, a private path, or NaN in the
-            weights.
+        PublishRefusedError: it has no licence, leftovers, a token or a private path.
     """
     name = f"'{package.config['name']}'"
     for file in sorted(package.root.rglob("*")):
@@ -349,37 +315,12 @@ def check_publishable(package: Package) -> None:
     for path in package.manifest["files"]:
         if path.endswith((".md", ".json", "LICENSE")):
             text = (package.root / path).read_bytes()
-            for description, pattern in (
-                ("an access token", TOKEN_PATTERN),
-                ("a private path", HOME_PATH_PATTERN),
-            ):
-                if match := pattern.search(text):
-                    excerpt = (
-                        ""
-                        if pattern is TOKEN_PATTERN
-                        else f" ({match[0].decode(errors='replace')})"
-                    )
-                    raise PublishRefusedError(
-                        f"{name}: {path} contains {description}{excerpt}. Remove it."
-                    )
-    _check_finite(package, name)
-
-
-def _check_finite(package: Package, name: str) -> None:
-    import numpy as np
-
-    for key, info in package.tensors.items():
-        dtype = DTYPES[info.dtype][0]
-        if "float" not in dtype:
-            continue
-        # numpy has no bfloat16; all bits of the exponent set means infinite or NaN
-        is_bfloat16 = dtype == "bfloat16"
-        values = np.frombuffer(
-            package.weights[info.begin : info.end], "uint16" if is_bfloat16 else dtype
-        )
-        finite = (values & 0x7F80) != 0x7F80 if is_bfloat16 else np.isfinite(values)
-        if not finite.all():
-            raise PublishRefusedError(f"{name}: the weights of '{key}' are not all finite.")
+            if TOKEN_PATTERN.search(text):
+                raise PublishRefusedError(f"{name}: {path} contains an access token. Remove it.")
+            if match := HOME_PATH_PATTERN.search(text):
+                raise PublishRefusedError(
+                    f"{name}: {path} contains a private path ({match[0].decode()}). Remove it."
+                )
 
 
 def is_run(path: str | Path) -> bool:

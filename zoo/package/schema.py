@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from zoo.errors import FormatTooNewError, IntegrityError, PublishRefusedError
-from zoo.package.strict_json import NULL, NUMBER, TEXT, validate_schema
+from zoo.package.strict_json import NULL, NUMBER, TEXT, parse_json, validate_schema
 
 LIBRARY_VERSION = "0.11.0"  # the version in pyproject.toml
 FORMAT = "keypoint-zoo"
@@ -70,7 +70,6 @@ CONFIG_SCHEMA = {
         "square?": bool,
         "background?": (str, list),
         "finder?": dict,
-        "crop_at_inference?": bool,
         "crop_size?": int,
         "subject?": {"classes?": [TEXT], "choice?": TEXT},
         "frames": int,
@@ -137,22 +136,35 @@ def check_version(document: Any, where: str, latest: int = FORMAT_VERSION) -> No
         raise IntegrityError(f"{where}: format_version must be {expected}, not {version!r}.")
 
 
-def check_library(config: Mapping[str, Any], where: str) -> None:
-    """Refuse a config.json that needs a later release, whose keys this one may not know."""
+def parse_config(data: bytes, where: str) -> dict[str, Any]:
+    """Return the checked content of a config.json, with today's keys.
+
+    Raises:
+        FormatTooNewError: it needs a later release, whose keys this one may not know.
+        IntegrityError: anything else is wrong.
+    """
+    config: dict[str, Any] = parse_json(data, file := f"{where}: config.json")
+    check_version(config, where, BACKBONES_FORMAT_VERSION)
     needed = config.get("min_library")
     if isinstance(needed, str) and _parse_version(needed) > _parse_version(LIBRARY_VERSION):
         raise FormatTooNewError(
-            f"{where}: it needs keypoint-zoo >= {needed}, but this is {LIBRARY_VERSION}. "
+            f"{file}: it needs keypoint-zoo >= {needed}, but this is {LIBRARY_VERSION}. "
             f"{UPGRADE_HINT}"
         )
+    try:
+        validate_schema(config, CONFIG_SCHEMA, file)
+    except IntegrityError:  # only now, since importing registry loads mmengine
+        from registry.migrations.configs import migrate_package_config
+
+        validate_schema(config := migrate_package_config(config), CONFIG_SCHEMA, file)
+    _check_config(config, file)
+    return config
 
 
-def check_config(config: Mapping[str, Any], where: str) -> None:
+def _check_config(config: Mapping[str, Any], where: str) -> None:
     """Check the values of a config.json whose keys and types are right."""
-    where = f"{where}: config.json"
     if config["format"] != FORMAT:
         raise IntegrityError(f"{where}: format must be '{FORMAT}', not {config['format']!r}.")
-    check_library(config, where)
     check_name(config["name"], where)
     if config["task"] not in TASKS:
         raise IntegrityError(f"{where}: task {config['task']!r} must be one of {', '.join(TASKS)}.")
@@ -199,7 +211,7 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     check_conditions(f"{where}: preprocess", conditions)
     check_keypoints(config["keypoints"], where)
     _check_image_statistics(config.get("usual", {"images": 1, "quantiles": {}}), where)
-    check_backbones(config, where)
+    _check_backbones(config, where)
 
 
 def describe_input(size: int | list[int]) -> str:
@@ -209,10 +221,9 @@ def describe_input(size: int | list[int]) -> str:
     return f"{size[0]} x {size[1]} pixels (height x width)"
 
 
-def check_backbones(config: Mapping[str, Any], where: str) -> None:
+def _check_backbones(config: Mapping[str, Any], where: str) -> None:
     """Check a config.json's references to backbones, which become URLs and paths in the cache."""
     rows, where = config.get("backbones", []), f"{where}: backbones"
-    validate_schema(rows, [BACKBONE_SCHEMA], where)
     has_format = config["format_version"] == BACKBONES_FORMAT_VERSION
     conditions = {
         f"format {BACKBONES_FORMAT_VERSION} must have them, and no other": bool(rows) == has_format,

@@ -53,7 +53,7 @@ def read_json(file: Path, where: str, *, inside: Path | None = None) -> Any:
     return parse_json(read_small_file(file, where, inside=inside), f"{where}: {file.name}")
 
 
-def parse_json(data: bytes, where: str, max_bytes: int = MAX_JSON_BYTES) -> Any:
+def parse_json(data: bytes, where: str) -> Any:
     """Parse strict JSON: no NaN, no duplicate keys, bounded depth and size.
 
     Raises:
@@ -78,8 +78,8 @@ def parse_json(data: bytes, where: str, max_bytes: int = MAX_JSON_BYTES) -> Any:
             result[key] = value
         return result
 
-    if len(data) > max_bytes:
-        raise IntegrityError(f"{where} is larger than {max_bytes} bytes.")
+    if len(data) > MAX_JSON_BYTES:
+        raise IntegrityError(f"{where} is larger than {MAX_JSON_BYTES} bytes.")
     hooks: Any = {"parse_constant": parse_float, "parse_float": parse_float, "parse_int": parse_int}
     hooks["object_pairs_hook"] = reject_duplicates
     try:

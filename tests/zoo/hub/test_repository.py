@@ -196,7 +196,7 @@ def test_a_head_that_moves_never_gives_two_halves(hub, client, tmp_path):
         assert pulled["commit"] == (after if step == 0 else before)
         assert weight(pulled["path"]) == float(max(step, 1))
         offline = client(PULL, "hf:bob/moving", cache_dir=tmp_path / str(step), offline=True)
-        assert (offline["commit"], weight(offline["path"])) == (after, step + 1.0)
+        assert (offline["commit"], offline["digest"]) == (pulled["commit"], pulled["digest"])
     resolved = hub.requests("GET /api/models/bob/moving(/revision/main)? ")
     assert len(resolved) == len(requests)  # once per pull
 
@@ -434,9 +434,10 @@ def test_a_revision_that_cannot_be_recorded_is_a_warning(hub, client, tmp_path):
     published(hub, "bob/unrecorded", value=1.0)
     client(PULL, "hf:bob/unrecorded", cache_dir=tmp_path)
     commit = published(hub, "bob/unrecorded", value=2.0)
-    hub.fault("HEAD .*/resolve/main/", times=99, status=503)
+    ref = tmp_path / "models--bob--unrecorded" / "refs" / "main"
+    ref.unlink()
+    ref.mkdir()
     assert weight(client(PULL, "hf:bob/unrecorded", cache_dir=tmp_path)["path"]) == 2.0
-    hub.faults.clear()
     assert f"offline, give revision='{commit}'" in client.errors.read_text()
 
 

@@ -377,6 +377,11 @@ def test_stored_bytes_are_those_that_were_hashed(saved):
     declared = actual.manifest["files"]["model.safetensors"]["size"]
     assert (saved / "model.safetensors").stat().st_size == declared
     tensors = safetensors.torch.load_file(saved / "model.safetensors")
-    assert {key: tuple(value.shape) for key, value in tensors.items()} == {
-        key: stored.shape for key, stored in actual.tensors.items()
-    }
+    assert sum(value.numel() for value in tensors.values()) == actual.num_values
+
+
+def test_weights_that_are_not_finite_are_not_saved(saved, tmp_path):
+    model = load_module.load(saved)
+    model.encoder.head.bias.data[0] = torch.nan
+    with pytest.raises(zoo.ZooError, match=r"'encoder\.head\.bias' are not all finite"):
+        zoo.save(model, tmp_path / "out", name="out", license="mit")

@@ -16,8 +16,9 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.pretrained.backbone import HUB_FILENAME, read_backbone_weights
+from registry.io import folders
 from zoo.models.metadata import pretrained_backbones
-from zoo.package.backbones import BackboneReference, file_sha256, get_references
+from zoo.package.backbones import BackboneReference, get_references
 from zoo.package.schema import is_repo_id
 
 log = logging.getLogger("keypoint_zoo")
@@ -103,7 +104,7 @@ def _find_cached(source: _Source, cache_dir: str | Path | None) -> tuple[Path | 
     from zoo.hub.cache import find_file
 
     file = find_file(source.repo_id, source.revision, source.filename, cache_dir)
-    sha256 = file_sha256(file) if file else ""
+    sha256 = folders.sha256(file) if file else ""
     return (file if source.sha256 in (None, sha256) else None), sha256
 
 

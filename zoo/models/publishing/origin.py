@@ -90,5 +90,5 @@ def _read_package(model: Model, package: Package, root: Path) -> tuple[History, 
             images = {Path(path).name: (current.root / path).read_bytes() for path in assets}
             history = replace(history, images=images, notes=get_user_notes(card))
             backbones = read_backbones(current, Access(offline=True, cache_dir=model.cache_dir))
-            return history, {**backbones, **read_tensors(current.weights, current.tensors)}
+            return history, {**backbones, **read_tensors(current.weights)}
     return history, {}

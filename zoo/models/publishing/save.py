@@ -163,9 +163,9 @@ def save(
     images = history.images if images is None else images
     notes = notes or get_user_notes(_read_card(dest)) or history.notes
     files = _document_files(config, evaluation, images, dest, license, notes, repo_id)
-    metadata = {"config_sha256": hashlib.sha256(files["config.json"]).hexdigest()}
-    files["model.safetensors"] = to_bytes(stored, metadata)
-    files["golden.safetensors"] = to_bytes(golden, {"tolerance": str(TOLERANCE)})
+    digest = hashlib.sha256(files["config.json"]).hexdigest()
+    files["model.safetensors"] = to_bytes(stored, "config_sha256", digest)
+    files["golden.safetensors"] = to_bytes(golden, "tolerance", str(TOLERANCE))
     if license_text:
         files["LICENSE"] = license_text.encode()
     _check_round_trip(files, name, getattr(model, "cache_dir", None))
