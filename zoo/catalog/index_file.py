@@ -48,7 +48,6 @@ CHECKPOINT_SCHEMA = {  # the checkpoint that the authors offer
     "sha256?": TEXT,  # of what is at that address
     "code_license?": TEXT,
     "note?": TEXT,
-    "replaces_training?": bool,  # once installed, it is taken where train.init names its config
 }
 ROW_SCHEMA = {
     **dict.fromkeys(("task", "architecture", "dataset"), TEXT),

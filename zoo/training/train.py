@@ -37,7 +37,6 @@ from zoo.evaluation.scores import Scores
 from zoo.formatting import format_number
 from zoo.training.dataset_download import fetch_missing_data
 from zoo.training.initial_weights import initial_weights
-from zoo.training.installed_start import with_installed_start
 from zoo.training.recipe_training import join_frozen_parts, train_recipe
 from zoo.training.rehearsal import (
     ITERATIONS,
@@ -150,7 +149,7 @@ def train(
             cfg = with_run_settings(cfg, folder, start)
             fetch_missing_data(cfg, has_consent=download)
             job = train_and_evaluate(
-                with_installed_start(cfg, folder, start),
+                cfg,
                 folder,
                 resume=start,
                 launcher=launcher,

@@ -1,6 +1,5 @@
-"""KeypointGAN starts from the installed regressor, unless its run has begun with another one."""
+"""KeypointGAN can start from an installed regressor."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -10,12 +9,10 @@ import zoo
 from registry import load_config
 from registry.build import build_model
 from registry.errors import ConfigError
-from registry.io import checkpoint
 from tests.support.readers import simple_h36m
 from zoo.catalog import index
 from zoo.cli import main
 from zoo.errors import ZooError
-from zoo.training.installed_start import with_installed_start
 
 pytestmark = pytest.mark.slow
 
@@ -41,36 +38,13 @@ def regressor():
     return model
 
 
-def start(options=(), resume=None):
-    cfg = load_config("keypointgan_h36m", NARROW | dict(options))
-    return with_installed_start(cfg, RUN, resume)["train"]["init"]["bottleneck"]
-
-
-def test_the_command_is_named_before_a_regressor_is_trained(capsys):
-    assert start() == CONFIG
-    assert f"580,000 steps, stop, run `keypoint-zoo pull {ENTRY}`" in capsys.readouterr().err
-
-
-def test_an_ablation_of_the_prior_trains_its_own(regressor, capsys):
-    assert start({"data.prior.root": "elsewhere", "train.seed": 3}) == ENTRY
-    assert start({"data.prior_size": 50}) == CONFIG
-    assert "not used, since this run changes its data.prior_size" in capsys.readouterr().err
-
-
-@pytest.mark.parametrize("stage", [CONFIG, RUN.name])
-def test_a_run_that_began_without_it_keeps_its_start(stage, regressor):
-    assert start(resume="auto") == ENTRY
-    state = {"iteration": 1, "config": json.dumps(load_config(stage, NARROW))}
-    checkpoint.save({**state, "model": {"w": torch.ones(1)}}, RUN.parent / stage / "last.pth")
-    assert start(resume="auto") == CONFIG
-
-
 def test_a_run_starts_from_it_and_resumes_without_it(regressor):
     simple_h36m.write(Path("data/simple_h36m"), last=8)
     words = ["train", RUN.name, "--resume", "--cfg-options", "width=2", "critic_width=2"]
     words += ["losses.perceptual=None", "losses.pixel={'type': 'losses/pixel'}", "data.workers=0"]
     words += ["train.batch_size=2", "train.measure_images=false", "evaluate.max_items=6"]
-    assert main([*words, "train.iterations=1"]) == 0
+    init = [f"train.init.bottleneck={ENTRY}", f"train.init.reference_bottleneck={ENTRY}:bottleneck"]
+    assert main([*words, *init, "train.iterations=1"]) == 0
     assert main(["pull", ENTRY, "--uninstall"]) == 0
     assert main([*words, "train.iterations=2"]) == 0
     assert not (RUN.parent / CONFIG).exists()
