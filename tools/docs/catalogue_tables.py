@@ -15,7 +15,7 @@ from itertools import chain
 
 from markdown_blocks import markdown, table, wrap
 
-from zoo.catalog import overview, recommended
+from zoo.catalog import overview
 from zoo.catalog.entry import KINDS, Entry
 from zoo.catalog.index import all_methods
 from zoo.catalog.scores import Score, describe_runs
@@ -31,10 +31,10 @@ def config_tables(entries: Sequence[Entry], heading: str = "##") -> Iterator[str
         "and the score that the paper reports. The zoo's entry for its weights has the same name, "
         "with hyphens."
     )
-    jobs = [(f"`{name}`", job) for name, job in recommended.RECOMMENDED_CONFIGS.items()]
+    jobs = [(f"`{name}`", job) for name, job in overview.RECOMMENDED_CONFIGS.items()]
     yield table(("config to start with", "job"), jobs)
-    yield recommended.NAMING
-    yield table(("word", "meaning"), recommended.SUFFIXES.items())
+    yield overview.NAMING
+    yield table(("word", "meaning"), overview.SUFFIXES.items())
     yield wrap(
         "Most other words name a dataset, a subject, an ablation or a stage of training. "
         "The tables below have all configs, with their kind:"

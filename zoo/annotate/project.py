@@ -23,9 +23,7 @@ from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
-from zoo.annotate.merging import merge_edit
-from zoo.annotate.page_points import from_page, only_placed
-from zoo.training.labels.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
+from zoo.annotate.page_points import from_page, merge_edit, only_placed
 from zoo.training.labels.label_table import (
     LABELS_FILE,
     MIN_LABELLED_FRAMES,
@@ -36,11 +34,15 @@ from zoo.training.labels.label_table import (
     from_normalized,
     write_labels,
 )
-from zoo.training.labels.undecided import (
+from zoo.training.labels.marks import (
+    EMPTY_FILE,
     UNDECIDED_FILE,
     Undecided,
+    find_frames,
+    read_empty,
     read_listed_undecided,
     read_undecided,
+    write_empty,
     write_undecided,
 )
 
@@ -62,7 +64,7 @@ class LabelProject:
             a set of whole frames can have N > 1.
         empty: the frames that are marked as showing no animal; none of them has keypoints.
         undecided: the points that are neither placed nor hidden, of each frame that has any or that
-            has an animal with only hidden points; see `undecided.Undecided`.
+            has an animal with only hidden points; see `marks.Undecided`.
         skeleton: pairs of names between which lines are drawn.
         backups: the files to which this session has saved the labels of removed keypoints.
 

@@ -22,8 +22,7 @@ from components.data.media.video import (
 )
 from components.visualization.landmarks import UNSURE_SCORE
 from registry.type_aliases import Array
-from zoo.annotate.merging import is_same
-from zoo.annotate.page_points import from_page, to_page
+from zoo.annotate.page_points import from_page, is_same, to_page
 from zoo.annotate.serving import SerialSession, encode_jpeg
 from zoo.results.corrected_frames import Pose, frame_key, locate
 from zoo.results.doubtful_frames import find_doubts

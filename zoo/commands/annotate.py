@@ -128,8 +128,8 @@ def run(
     from zoo.annotate.session import AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
     from zoo.models.load import best_device
-    from zoo.training.labels.empty_frames import EMPTY_FILE
     from zoo.training.labels.label_table import check_prepared
+    from zoo.training.labels.marks import EMPTY_FILE
 
     check_prepared(data)
     names = [name.strip() for name in points.split(",") if name.strip()]

@@ -30,8 +30,8 @@ def run(folder: str) -> CommandResult:
     from registry.findings import as_finding
     from registry.wording import format_count
     from zoo.commands.prepare import find_configs_using
-    from zoo.training.labels.empty_frames import read_empty
     from zoo.training.labels.label_table import LABELS_FILE
+    from zoo.training.labels.marks import read_empty
 
     if is_native_dataset(folder):
         parts = check_native_dataset(folder)

@@ -243,7 +243,7 @@ def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list
 
 
 def _advise(result: FitResult, out: str) -> list[str]:
-    from zoo.fewshot.evaluation.advice import CURVE_FILE
+    from zoo.fewshot.evaluation.conclusion import CURVE_FILE
 
     if not result.learning_curve:
         return []

@@ -22,8 +22,7 @@ from zoo.cli.output import (
     format_table,
 )
 from zoo.formatting import format_number, to_json
-from zoo.models.publishing.model_card.backbones import get_backbone_license
-from zoo.models.publishing.model_card.results import RESULT_ORIGINS
+from zoo.models.publishing.model_card.description import RESULT_ORIGINS, get_backbone_license
 from zoo.package.backbones import get_references
 from zoo.package.schema import describe_input
 

@@ -14,7 +14,7 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from zoo.catalog import overview, recommended
+from zoo.catalog import overview
 from zoo.catalog.entry import BUILTIN_PROVIDER, KINDS, Entry, Method
 from zoo.catalog.index import all_methods
 from zoo.catalog.subjects import SYNONYMS
@@ -86,9 +86,9 @@ def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
 def _format_configs() -> Iterator[str]:
     """Yield the config for each job, and what the names of configs mean."""
     yield "Configs to start with, as in `keypoint-zoo train discovery_student`:"
-    yield from _format_pairs(recommended.RECOMMENDED_CONFIGS.items())
-    yield from ("", recommended.NAMING)
-    yield from _format_pairs(recommended.SUFFIXES.items())
+    yield from _format_pairs(overview.RECOMMENDED_CONFIGS.items())
+    yield from ("", overview.NAMING)
+    yield from _format_pairs(overview.SUFFIXES.items())
     yield ""
 
 

@@ -47,9 +47,9 @@ from zoo.distillation.student import (
 )
 from zoo.inference.crops.cropping import Cropping
 from zoo.inference.people import PERSON, noun_of
+from zoo.models.architecture import describe_as_part
 from zoo.models.load import load
 from zoo.models.model import MAX_CROP_ASPECT, Model
-from zoo.models.publishing.as_part import describe_as_part
 from zoo.training.prepare import prepare
 
 BASE_CONFIG = "distilled_frames"

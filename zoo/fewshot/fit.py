@@ -35,9 +35,9 @@ from zoo.fewshot.labels.propagation import open_propagated
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
-from zoo.fewshot.planning.recipe_choice import choose_recipe, find_obstacle, load_chosen_recipe
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, Recipe, load_recipe
+from zoo.fewshot.settings import choose_recipe, find_obstacle, load_chosen_recipe
 from zoo.fewshot.status import Status
 from zoo.fewshot.training import warm_start
 from zoo.fewshot.training.assembly import Assembler
@@ -55,7 +55,7 @@ from zoo.training.labels.label_table import (
     single_poses,
     write_labels,
 )
-from zoo.training.labels.undecided import find_undecided_names
+from zoo.training.labels.marks import find_undecided_names
 
 LOG_FILE = "fit.log"
 

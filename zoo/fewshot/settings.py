@@ -1,4 +1,4 @@
-"""What a ``fit`` began with, which a later call in the same folder must not change."""
+"""What a ``fit`` begins with, its recipe and settings, which a later call must not change."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor, nn
 
 from components.data.landmark_cache import fingerprint
 from components.data.store.reader import STORE_FILE, FrameStore
+from components.data.store.student_examples import select_sure
+from components.data.store.training_masks import has_training_masks
 from registry.build import build
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError, advise_on_missing_weights
@@ -33,20 +36,30 @@ from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
-from zoo.fewshot.planning.schedule import PLAN_FILE
+from zoo.fewshot.planning.schedule import PLAN_FILE, Schedule
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import (
     DEFAULT_RECIPE,
     DETECTOR,
     FEATURES,
     PIXELS,
+    STUDENT_RECIPE,
     STUDENT_TYPE,
     Recipe,
     load_recipe,
 )
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
+from zoo.inference.student import is_student
+from zoo.models.model import Model
 from zoo.training.assembly import ASSEMBLED_KEY
-from zoo.training.labels.label_table import LABELS_FILE, digest_labels
+from zoo.training.labels.label_table import (
+    LABELS_FILE,
+    digest_labels,
+    frame_name,
+    is_in_sequence,
+    labelled_instances,
+)
+from zoo.training.labels.marks import read_empty
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 STUDENT_KEY = "is_student"
@@ -73,6 +86,8 @@ PROPAGATION_VARIABLES = (
     "propagation_input_size",
     "propagation_ratio",
 )
+MAX_OUTSIDE_SHARE = 0.5  # of a keypoint's labels
+NO_MASKS = "the labels are not of a video with masks"
 
 
 def check_folder(out: Path) -> None:
@@ -255,3 +270,63 @@ def _find_difference(
 def _build_head(recipe: Recipe) -> Any:
     with advise_on_missing_weights(WITHOUT_DOWNLOAD):
         return build_feature_encoder(recipe.configs[FEATURES])
+
+
+def choose_recipe(
+    store: FrameStore,
+    out: Path,
+    initial: Model | None,
+    plan: str | Path | None,
+) -> str:
+    """Return the student for a video with masks of one subject, and otherwise the ensemble.
+
+    A folder that has begun, an initial model and a plan each keep their kind.
+    """
+    if has_begun(out):
+        is_chosen = trains_student(out)
+    elif initial is not None:
+        is_chosen = is_student(initial)
+    elif plan is not None:
+        is_chosen = Schedule.load(Path(plan)).is_student
+    else:
+        is_chosen = (obstacle := find_obstacle(store)) is None
+        if obstacle not in (None, NO_MASKS):
+            write_line(f"{DEFAULT_RECIPE} is trained in place of a student: {obstacle}")
+    return STUDENT_RECIPE if is_chosen else DEFAULT_RECIPE
+
+
+def load_chosen_recipe(name: str, options: Mapping[str, Any]) -> Recipe:
+    """Return a checked recipe that `choose_recipe` has named.
+
+    Raises:
+        ConfigError: an option is wrong. For one of the ensemble, it says how to choose that.
+    """
+    try:
+        (recipe := load_recipe(name, options)).check()
+    except ConfigError as error:
+        try:
+            load_recipe(DEFAULT_RECIPE, options).check()
+        except ConfigError:
+            raise error from None
+        raise ConfigError(
+            f"{error}\nfit trains the recipe {name} here. These options are those of the ensemble, "
+            f"which --config {DEFAULT_RECIPE} chooses."
+        ) from error
+    return recipe
+
+
+def find_obstacle(store: FrameStore) -> str | None:
+    """Return why a student cannot learn all labels of a set; None if it can."""
+    labels = labelled_instances(store)
+    has_masks = all(has_training_masks(store.finding(clip)) for clip, _ in labels)
+    if not (store.crop_scale and has_masks and all(is_in_sequence(store, f) for f in labels)):
+        return NO_MASKS
+    frames = [(store.file(c), n) for c in range(len(store.lengths)) for n in store.frame_names(c)]
+    if len(set(frames)) < len(frames) or any(len(xy) > 1 for xy in labels.values()):
+        return "a frame has several subjects"
+    if lacking := sorted(labels.keys() - select_sure(store, list(labels), labels)):
+        return f"the labelled frame {frame_name(store, lacking[0])} has no mask"
+    is_outside = np.abs(np.concatenate(list(labels.values()))).max(axis=-1) > 1
+    if (outside := is_outside.mean(axis=0) > MAX_OUTSIDE_SHARE).any():
+        return f"the keypoint {store.keypoint_names[outside.argmax()]} lies outside the crops"
+    return "some frames are marked as empty" if read_empty(store) else None

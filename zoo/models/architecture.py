@@ -1,12 +1,14 @@
-"""Building a pipeline from the ``architecture`` section of a package's config.json."""
+"""The ``architecture`` of a package's config.json: describing a model, and building it."""
 
 from __future__ import annotations
 
 import json
+import os
 import re
 import sys
 from collections.abc import Mapping, Sequence
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
 
 from registry import plugins
@@ -22,6 +24,9 @@ from zoo.errors import (
     WeightsMismatchError,
 )
 from zoo.models import metadata
+from zoo.models.metadata import nested_backbones
+from zoo.models.runs import open_run
+from zoo.package.reader import Package
 
 DISTRIBUTION_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,60}"
 
@@ -150,3 +155,22 @@ def apply_overrides(
             raise UnknownEntryError(f"overrides: the architecture has no argument '{dotted}'.")
         node[last] = value
     return {**architecture, "args": args}
+
+
+def describe_as_part(
+    ref: str | Path, package: Package | None, part: str
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the config node of a trained model, and the entries that the outer config needs.
+
+    Args:
+        ref: the model, as for ``zoo.load``.
+        package: its package; None if it is a run.
+        part: the argument of the outer pipeline that takes it.
+    """
+    run_cfg = {} if package else open_run(os.fspath(ref).removeprefix("dir:")).config
+    architecture = package.config["architecture"] if package else get_architecture(run_cfg)
+    outer = {
+        "plugins": run_cfg.get("plugins", []),
+        "pretrained_backbones": nested_backbones(part, package, run_cfg),
+    }
+    return {"type": architecture["type"], **architecture["args"]}, outer

@@ -5,17 +5,18 @@ from __future__ import annotations
 import copy
 import math
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
 from registry.image_size import as_pair
 from registry.io import checkpoint
+from registry.io.checkpoint import upgrade_state_dict
 from registry.io.run_record import read_framing
 from registry.migrations.configs import migrate_architecture
 from registry.migrations.runs import read_package_framing
@@ -25,15 +26,14 @@ from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
-from zoo.errors import IntegrityError
+from zoo.errors import IntegrityError, WeightsMismatchError
 from zoo.models import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
-from zoo.models.locate import entry_from_package, locate, resolve_reference
+from zoo.models.locate import entry_from_package, locate, locate_backbones, resolve_reference
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.resource_limits import ResourceLimits
 from zoo.models.runs import open_run
-from zoo.models.weights import drop_training_only, load_weights, read_backbones
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
 from zoo.package.safetensors_io import read_tensors
@@ -41,6 +41,7 @@ from zoo.package.schema import check_conditions
 
 # A backbone is built whole before the layers after those in use are removed; a ViT-B fits.
 MAX_PRUNED_ELEMENTS = 1 << 27
+MAX_LISTED_KEYS = 3  # per type of mismatch, in a message
 
 
 def load(
@@ -166,7 +167,7 @@ def load_package(
     model._weights_file = package.root.absolute() / "model.safetensors"
     # a backbone's file also has layers that the model lacks, such as a classifier
     referenced = {key: pretrained[key] for key in model.state_dict() if key in pretrained}
-    load_weights(
+    _load_weights(
         model,
         referenced | read_tensors(package.weights),
         architecture=package.config["architecture"],
@@ -199,9 +200,9 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None) -> Model:
     with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
         framing = read_framing(run.config, state, run.checkpoint.parent)
         model = _build_from_config(run.config, run.entry(), overrides, framing)
-    load_weights(
+    _load_weights(
         model,
-        drop_training_only(model, checkpoint.model_weights(state)),
+        _drop_training_only(model, checkpoint.model_weights(state)),
         architecture=get_architecture(run.config),
         name=str(run.checkpoint),
         overrides=overrides,
@@ -317,3 +318,107 @@ def _check_inference(model: Model, package: Package, num_elements: int) -> None:
         name,
         {count_problem: count == expected_count, frames_problem: model.frames == expected_frames},
     )
+
+
+def _load_weights(
+    pipeline: nn.Module,
+    state: Mapping[str, Tensor],
+    *,
+    architecture: Mapping[str, Any],
+    name: str,
+    overrides: Mapping[str, Any] | None,
+) -> None:
+    """Compare the names, shapes and dtypes of a file's tensors with a pipeline's, and load them.
+
+    Args:
+        pipeline: receives the weights.
+        state: the file's state dict.
+        architecture, name, overrides: what the pipeline was built from, for the message.
+
+    Raises:
+        WeightsMismatchError: they differ; nothing was loaded.
+    """
+    expected, state = pipeline.state_dict(), upgrade_state_dict(pipeline, state)
+    mismatches = _find_mismatches(expected, state)
+    if any(mismatches.values()):
+        summary = ", ".join(_summarize(label, keys) for label, keys in mismatches.items() if keys)
+        message = (
+            f"Weights do not fit {architecture['type']} v{architecture['version']} of "
+            f"'{name}': {summary}."
+        )
+        if overrides:
+            message += f" Overrides: {dict(overrides)}."
+        raise WeightsMismatchError(f"{message} Nothing was loaded.")
+    pipeline.load_state_dict(state)
+
+
+def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:
+    """Fetch the backbones that a package refers to; return all their tensors, by the model's keys.
+
+    Raises:
+        ZooError: see :func:`zoo.hub.backbones.fetch_backbones`; or a file holds no weights.
+    """
+    state: dict[str, Tensor] = {}
+    for reference, file in locate_backbones(package, access).items():
+        from components.layers.pretrained.backbone import read_backbone_weights
+
+        try:
+            tensors = read_backbone_weights(file)
+        except MemoryError:
+            raise
+        except Exception as error:  # the package chose the file, so it may hold anything
+            raise IntegrityError(
+                f"'{package.config['name']}': {reference.source} does not hold the weights of a "
+                f"backbone: {type(error).__name__}: {error}. Do not use the package."
+            ) from error
+        state |= {reference.prefix + key: tensor for key, tensor in tensors.items()}
+    return state
+
+
+def _drop_training_only(pipeline: nn.Module, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return a checkpoint's state dict without the parts that inference lacks, such as critics."""
+    return {key: tensor for key, tensor in state.items() if not _is_training_only(pipeline, key)}
+
+
+def _is_training_only(pipeline: nn.Module, key: str) -> bool:
+    """Return whether a key lies in a submodule that the pipeline has set to None."""
+    module: Any = pipeline
+    for name in key.split(".")[:-1]:
+        if not hasattr(module, name):
+            return False
+        module = getattr(module, name)
+        if module is None:
+            return True
+    return False
+
+
+def _find_mismatches(
+    expected: Mapping[str, Tensor], state: Mapping[str, Tensor]
+) -> dict[str, list[str]]:
+    """Return descriptions of the tensors that do not fit, by type of mismatch."""
+    shapes, dtypes = [], []
+    for key, target in expected.items():
+        if key not in state:
+            continue
+        stored = state[key]
+        if stored.shape != target.shape:
+            shapes.append(f"{key}: file {_format_shape(stored)}, model {_format_shape(target)}")
+        if stored.is_floating_point() != target.is_floating_point():
+            dtypes.append(f"{key}: file {stored.dtype}, model {target.dtype}")
+    return {
+        "missing": [key for key in expected if key not in state],
+        "unexpected": [key for key in state if key not in expected],
+        "shapes": shapes,
+        "kinds": dtypes,
+    }
+
+
+def _summarize(label: str, mismatches: Sequence[str]) -> str:
+    listed = "; ".join(mismatches[:MAX_LISTED_KEYS])
+    if len(mismatches) > MAX_LISTED_KEYS:
+        listed += f"; + {len(mismatches) - MAX_LISTED_KEYS} more"
+    return f"{len(mismatches)} {label} ({listed})"
+
+
+def _format_shape(tensor: Tensor) -> str:
+    return "x".join(map(str, tensor.shape)) or "one number"

@@ -10,8 +10,8 @@ from registry.composition.published import training_only_arguments
 from registry.errors import ConfigError
 from registry.training.initial_weights import InitialWeights
 from zoo.errors import ZooError
+from zoo.models.architecture import describe_as_part
 from zoo.models.load import load
-from zoo.models.publishing.as_part import describe_as_part
 
 
 def initial_weights(ref: str) -> InitialWeights:

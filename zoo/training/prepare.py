@@ -276,7 +276,7 @@ def _inspect(prepared: PreparedSet, reader: Any) -> PreparedSet:
 def _keep_undecided(folder: Path, labels: str) -> None:
     """Note which points the corrections of a result leave open, so that none counts as hidden."""
     from zoo.training.labels.label_table import LABELS_FILE
-    from zoo.training.labels.undecided import read_listed_undecided, write_undecided
+    from zoo.training.labels.marks import read_listed_undecided, write_undecided
 
     if not (folder / LABELS_FILE).exists():  # else the labels are those of annotate
         store = FrameStore(folder)

@@ -14,7 +14,7 @@ from tests.support.tiny.walking_animal import NAMES, page_points
 from zoo.annotate.serving import PAGE
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main, web_server
-from zoo.training.labels.empty_frames import read_empty
+from zoo.training.labels.marks import read_empty
 
 POSE = [[0.5, 0.5], [0.25, 0.5]]
 

@@ -7,7 +7,7 @@ from components.data.formats.detect_format import read_labels
 from tests.support.browser import opened
 from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES
-from zoo.annotate.merging import merge_edit
+from zoo.annotate.page_points import merge_edit
 from zoo.annotate.serving import PAGE
 from zoo.annotate.session import AnnotationSession
 from zoo.cli.web_server import create_server

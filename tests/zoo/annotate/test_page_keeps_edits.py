@@ -10,7 +10,7 @@ from tests.support.browser import drag, locate, opened
 from zoo.annotate.serving import PAGE
 from zoo.annotate.session import AnnotationSession
 from zoo.cli.web_server import create_server
-from zoo.training.labels.undecided import find_undecided_names
+from zoo.training.labels.marks import find_undecided_names
 
 NAMES = ("nose", "ear", "tail")
 NOSE, EAR, TAIL = [0.25, 0.5], [0.5, 0.25], [0.75, 0.5]

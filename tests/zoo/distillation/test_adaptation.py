@@ -15,8 +15,8 @@ from components.data.media.video import VideoReader
 from components.datasets.rodents import Rodents, write_clip
 from registry.errors import ConfigError
 from zoo.distillation import adaptation
+from zoo.distillation.adaptation import SelfLabeller
 from zoo.distillation.distill import distill
-from zoo.distillation.self_labels import SelfLabeller
 from zoo.fewshot.training.warm_start import match_keypoints
 
 RODENT = "named-rodent-v2"

@@ -34,8 +34,7 @@ from tests.support.tiny.students import (
 from zoo.cli import main
 from zoo.distillation import distill as distill_module
 from zoo.distillation import student as student_module
-from zoo.distillation import teacher_points
-from zoo.distillation.teacher_points import write_teacher_points
+from zoo.distillation.student import write_teacher_points
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 
@@ -98,7 +97,7 @@ def make_teacher(crop_scale):
 def test_a_teacher_sees_few_frames_and_those_as_it_expects(
     recording, tmp_path, crop_scale, monkeypatch
 ):
-    monkeypatch.setattr(teacher_points, "MAX_FRAMES", 10)
+    monkeypatch.setattr(student_module, "MAX_FRAMES", 10)
     teacher = make_teacher(crop_scale)
     write_teacher_points(teacher, FrameStore(recording[1]), tmp_path / "points.csv")
     area = np.pi / 4 / crop_scale**2 if crop_scale else disc(walk(0)).mean()

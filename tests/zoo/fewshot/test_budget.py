@@ -16,7 +16,7 @@ from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import annotated, prepare_walk
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
-from zoo.fewshot.evaluation.advice import limiting_factor, share_with_twice_the_labels
+from zoo.fewshot.evaluation.conclusion import limiting_factor, share_with_twice_the_labels
 from zoo.fewshot.evaluation.model_selection import select
 from zoo.fewshot.planning import sizes
 from zoo.fewshot.planning.budget import Budget, check_request

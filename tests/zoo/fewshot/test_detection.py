@@ -28,13 +28,13 @@ from zoo.fewshot.detection.frames import crops_around, crops_on_trunks
 from zoo.fewshot.detection.held_out import detect_held_out
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import load_recipe
-from zoo.training.labels.empty_frames import write_empty
 from zoo.training.labels.label_table import (
     from_normalized,
     labelled_instances,
     open_labelled,
     write_labels,
 )
+from zoo.training.labels.marks import write_empty
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 

@@ -453,7 +453,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     for clip, t in ((0, 5), (0, 25), (0, 45), (1, 10), (1, 50)):
         session.set_instances(clip, t, [page_points(session, clip, t)])
     monkeypatch.setattr("zoo.fewshot.training.pseudo_labels.MIN_MASS", 0.0)
-    monkeypatch.setattr("zoo.fewshot.detection.crops.MIN_DETECTION_SCORE", 0.0)
+    monkeypatch.setattr("zoo.fewshot.detection.frames.MIN_DETECTION_SCORE", 0.0)
     assert main(["fit", str(data), "--out", str(out), *SMALL_ARGS]) == 2
     assert "the Hub cannot be reached" in capsys.readouterr().err
     args = ["fit", str(data), "--out", str(out), *SMALL_ARGS, "model.feature_encoder=None"]

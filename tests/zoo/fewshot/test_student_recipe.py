@@ -28,9 +28,9 @@ from zoo.cli import main
 from zoo.fewshot.evaluation import conclusion
 from zoo.fewshot.labels.next_frame import least_confident
 from zoo.fewshot.labels.propagation import _has_turned
-from zoo.fewshot.planning.recipe_choice import choose_recipe, load_chosen_recipe
 from zoo.fewshot.planning.schedule import Schedule, Stage
 from zoo.fewshot.recipe import load_recipe
+from zoo.fewshot.settings import choose_recipe, load_chosen_recipe
 
 LENGTH = 40
 STUDENT, ENSEMBLE = "named_student", "named_ensemble_v2"

@@ -22,7 +22,7 @@ from tests.support.zoo_packages import tiny_model
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.cli import app as app_module
-from zoo.convert.target import choose_target
+from zoo.convert import choose_target
 from zoo.errors import (
     AmbiguousReferenceError,
     InstallRefusedError,

@@ -25,11 +25,11 @@ from registry.runtime.progress import log_to, write_line
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.networks import Weights, discard_checkpoint
 from registry.type_aliases import Array
-from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, fit_detector
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
+    InstanceCrops,
     RecordingError,
     WholeFrame,
     collect_frames,

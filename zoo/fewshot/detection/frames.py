@@ -1,4 +1,4 @@
-"""The whole frames behind a prepared set, and where its instances are in them."""
+"""The whole frames behind a prepared set, where its instances are in them, and their crops."""
 
 from __future__ import annotations
 
@@ -18,15 +18,19 @@ from components.data.media.images import read_frame
 from components.data.media.resize import Crop, fit_image
 from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
+from components.data.store.writer import prepare
 from registry.data.loader import evenly_spaced
+from registry.protocols import InstanceDetector
+from registry.raw import About, RawClip
+from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
-from zoo.training.labels.empty_frames import read_empty
 from zoo.training.labels.label_table import (
     FrameId,
     from_normalized,
     labelled_instances,
     locate_frames,
 )
+from zoo.training.labels.marks import read_empty
 
 CROP_SCALE = 1.4  # side of a crop, in diameters of the circle around the keypoints
 MIN_SIZE_RATIO = 1.6  # instances that differ less in size get crops of one size
@@ -34,6 +38,8 @@ MIN_SIZE_RATIO = 1.6  # instances that differ less in size get crops of one size
 TRUNK_RADIUS, TRUNK_REACH, MAX_TRUNK_REACH = 0.42, 0.92, 1.05
 MAX_MEDIAN_DIFFERENCE = 16  # grey levels between a stored crop and its recording
 COMPARED_SIZE = 32  # pixels
+MIN_DETECTION_SCORE = 0.4
+MAX_CROPS_PER_FRAME = 4  # of an unlabelled frame
 
 
 class RecordingError(OSError):
@@ -189,3 +195,63 @@ def window_crops(windows: Iterable[Crop]) -> Array:
     """Return centre x, y and the longer side (N, 3) of windows (left, top, width, height)."""
     boxes = np.array(list(windows), np.float64).reshape(-1, 4)
     return np.column_stack((boxes[:, :2] + (boxes[:, 2:] - 1) / 2, boxes[:, 2:].max(axis=1)))
+
+
+def crop_prefix(store: FrameStore, key: FrameKey, frame: WholeFrame) -> str:
+    """Return what the names of all crops of a whole frame begin with."""
+    return f"{store.name(frame.views[0][0])}/{Path(key.name).stem}"
+
+
+class InstanceCrops:
+    """A reader with a clip of one frame per instance.
+
+    Args:
+        store, frames: the labelled set, and its whole frames.
+        crops: centre x, y and side (N, 3) of the instances of each labelled frame.
+        detector: finds the instances of the other frames.
+    """
+
+    lossless = own_recordings = False
+
+    def __init__(
+        self,
+        store: FrameStore,
+        frames: Frames,
+        crops: dict[FrameKey, Array],
+        detector: InstanceDetector,
+    ) -> None:
+        self.store, self.frames, self.crops, self.detector = store, frames, crops, detector
+        self.keypoint_names, self.edges = store.keypoint_names, store.edges
+        self.flip_pairs = store.flip_pairs
+        title, licence = (store.about.get(key, "") for key in ("title", "licence"))
+        self.about = About(title=title, origin="", licence=licence, layout="")
+
+    def write(self, folder: Path, image_size: int) -> None:
+        """Write the set, or finish it."""
+        # as from `prepare video`, so that `predict --crop` cuts crops of this scale
+        origin = {"reader": "video", "options": {"crop_scale": CROP_SCALE}}
+        prepare(self, folder, origin=origin, image_size=image_size)
+
+    def clips(self) -> Iterator[RawClip]:
+        """Yield ``<clip>/<frame>/<instance>``."""
+        images = iter_whole_frames(self.store, self.frames)
+        for key, image in track_progress(images, len(self.frames), "cropping"):
+            if (frame := self.frames[key]).is_empty:
+                continue
+            crops = self.crops[key] if frame.labels else self._detect(image)
+            for index, (x, y, side) in enumerate(crops):
+                yield RawClip(
+                    name=f"{crop_prefix(self.store, key, frame)}/{index + 1}",
+                    images=[image].copy,
+                    file=key.recording,
+                    frames=[key.name],
+                    boxes=np.array([[x + (1 - side) / 2, y + (1 - side) / 2, side, side]]),
+                    xy=frame.labels.xy[index][None] if frame.labels else None,
+                )
+
+    def _detect(self, image: Array) -> Array:
+        [detections] = self.detector.find_instances([image], MIN_DETECTION_SCORE, 1.0)
+        found: Array = np.column_stack((detections.centers, detections.sides))
+        if self.detector.single:
+            return found[:1]
+        return found[np.random.default_rng(0).permutation(len(found))[:MAX_CROPS_PER_FRAME]]

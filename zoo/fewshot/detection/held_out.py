@@ -22,12 +22,12 @@ from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress
 from registry.thresholds import DEFAULT_THRESHOLDS
 from registry.type_aliases import Array
-from zoo.fewshot.detection.crops import crop_prefix
 from zoo.fewshot.detection.detector_training import Targets, build_detector, fit_detector
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
     collect_frames,
+    crop_prefix,
     iter_whole_frames,
     window_crops,
 )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Literal
 
 import numpy as np
 import torch
@@ -13,21 +15,27 @@ from components.data.store.student_examples import select_sure
 from components.data.store.training_masks import has_training_masks
 from components.diagnostics.exchanges import choose_span, find_exchanges
 from components.ops.stats.calibration import TYPICAL, calibrated_logits
+from components.visualization.curves import plot_curves
+from components.visualization.images import write_png
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.io import provenance
+from registry.runtime.device import select_device
 from registry.training.work_dir import load_pipeline
+from registry.type_aliases import Array
 from zoo.fewshot.detection.held_out import DetectedCrops
-from zoo.fewshot.evaluation import advice
-from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE
+from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE, to_batch
 from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.evaluation.model_selection import Validation, choose_models
 from zoo.fewshot.evaluation.report import FitResult, method_folder, summarize
 from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
 from zoo.fewshot.planning.plan import Run
+from zoo.fewshot.planning.schedule import StageScores
+from zoo.fewshot.planning.timing import time_call
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
-from zoo.training.labels.empty_frames import read_empty
+from zoo.inference.chain.pose import video_options
+from zoo.models.load import load
 from zoo.training.labels.label_table import (
     frame_name,
     is_in_sequence,
@@ -35,8 +43,12 @@ from zoo.training.labels.label_table import (
     single_poses,
     whole_name,
 )
+from zoo.training.labels.marks import read_empty
 
 NUM_CANDIDATE_FRAMES = 16  # for the next label
+CURVE_FILE = "learning_curve.png"
+GAP_EXPONENT = 0.5  # the gap between held-out and training error ~ labels ** -exponent
+UNDERFIT_RATIO = 0.75  # of the training error to the held-out one; above it, training limits
 
 
 def conclude(
@@ -64,7 +76,7 @@ def conclude(
         calibrated_logits(mass, mass.new_tensor(TYPICAL)).numpy(),
     )
     provenance.record_scores(out)
-    advice.draw_learning_curve(history, out)
+    draw_learning_curve(history, out)
     [entry] = [each for each in history if each.stage == validation.stage]
     images = plan.images(plan.labels.row_places[:BATCH_SIZE])
     exchanged, next_frame = _check_limbs(assembler, models["heatmaps"].choice, entry.stage, given)
@@ -76,13 +88,10 @@ def conclude(
         has_detector=plan.finds_subject and result.folder == out,
         tests_from_scratch=plan.tests_from_scratch,
         num_missed=detected.num_missed,
-        crops_per_second={
-            m: advice.crops_per_second(method_folder(out, m), images) for m in models
-        },
+        crops_per_second={m: crops_per_second(method_folder(out, m), images) for m in models},
         learning_curve=tuple(history),
-        error_with_twice_the_labels=result.expected_error
-        * advice.share_with_twice_the_labels(entry),
-        limited_by=advice.limiting_factor(entry),
+        error_with_twice_the_labels=result.expected_error * share_with_twice_the_labels(entry),
+        limited_by=limiting_factor(entry),
     )
 
 
@@ -156,3 +165,38 @@ def _score_baselines(run: Run, stage: int) -> Path:
         write_metrics(rows, folder / "metrics.json")
         provenance.record_scores(folder)
     return folder
+
+
+def share_with_twice_the_labels(entry: StageScores) -> float:
+    """Return the share of the held-out error that twice the labels should leave.
+
+    More labels close only the gap to the training error, in which the labels' own noise is too.
+    """
+    fitted = min(entry.training_error / max(entry.error, 1e-9), 1)
+    return float(fitted + (1 - fitted) * 2**-GAP_EXPONENT)
+
+
+def limiting_factor(entry: StageScores) -> Literal["labels", "minutes"]:
+    """Return "minutes" if the model is hardly better on its training frames than on others."""
+    return "minutes" if entry.training_error > UNDERFIT_RATIO * entry.error else "labels"
+
+
+def draw_learning_curve(history: Sequence[StageScores], out: Path) -> None:
+    """Write `CURVE_FILE`: the errors after each stage against the minutes."""
+    names = {"error": "held-out", "small_error": "held-out, small", "training_error": "training"}
+    lines = {
+        name: [(each.minutes, getattr(each, key)) for each in history]
+        for key, name in names.items()
+    }
+    title = "error in % of the crop's side after each stage"
+    write_png(out / CURVE_FILE, plot_curves(lines, title, across="minutes"))
+
+
+def crops_per_second(folder: Path, images: Sequence[Array]) -> float:
+    """Return how many of these crops (S, S, 3) uint8 a saved model predicts per second here."""
+    model = load(folder, device=str(select_device()))
+    assert model.preprocess is not None
+    if getattr(model, "feature_encoder", None) is not None and select_device().type == "cpu":
+        images = images[:1]  # a batch is no faster, and would take seconds
+    batch = to_batch([model.preprocess.fitted(image)[0] for image in images])
+    return len(batch) / time_call(lambda: model.predict(batch, **video_options(model)))

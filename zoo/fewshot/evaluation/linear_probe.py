@@ -21,9 +21,9 @@ from registry.errors import ConfigError
 from registry.framing import FRAMING_KEY
 from registry.io.run_record import RunRecord, read_framing
 from registry.type_aliases import Array
+from zoo.models.architecture import describe_as_part
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
-from zoo.models.publishing.as_part import describe_as_part
 from zoo.training.assembly import write_run
 from zoo.training.labels.label_table import locate_frames
 

@@ -48,7 +48,6 @@ from zoo.fewshot.planning.config_options import find_mirrored, rotation_spread
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, Recipe
 from zoo.fewshot.settings import build_pretrained
-from zoo.training.labels.empty_frames import read_empty
 from zoo.training.labels.label_table import (
     FrameId,
     add_poses,
@@ -57,6 +56,7 @@ from zoo.training.labels.label_table import (
     single_poses,
     write_labels,
 )
+from zoo.training.labels.marks import read_empty
 
 DEFAULT_BACKBONE = {"type": "encoders/pretrained"}  # of a recipe that has none in its model
 PATCH_SIZE = 9  # pixels of an image of `GRID_SIZE`, which are compared without a backbone

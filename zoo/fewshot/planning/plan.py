@@ -24,8 +24,8 @@ from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.moved_projects import frames_key
-from zoo.training.labels.empty_frames import read_empty
 from zoo.training.labels.label_table import FrameId, locate_frames, single_poses, write_labels
+from zoo.training.labels.marks import read_empty
 
 MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each
 INIT_DIR = "init"  # beside the runs: the weights that they start from

@@ -25,8 +25,8 @@ from zoo.fewshot.planning.schedule import (
 )
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 from zoo.fewshot.settings import build_pretrained
+from zoo.models.architecture import describe_as_part
 from zoo.models.model import Model
-from zoo.models.publishing.as_part import describe_as_part
 from zoo.training.labels.label_table import is_filmed, labelled_instances
 
 BASE_SIZE, LARGER_SIZES = 128, (192, 256)

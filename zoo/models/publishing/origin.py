@@ -16,11 +16,11 @@ from registry.io import checkpoint
 from registry.runtime.progress import write_line
 from zoo.catalog.model_refs import Access
 from zoo.errors import ZooError
+from zoo.models.load import read_backbones
 from zoo.models.model import Model
 from zoo.models.privacy import OWN_MODEL
 from zoo.models.publishing.model_card.card import find_credits
 from zoo.models.publishing.run_history import History, read_history
-from zoo.models.weights import read_backbones
 from zoo.package.card_edits import get_user_notes
 from zoo.package.reader import Package, open_package
 from zoo.package.safetensors_io import read_tensors

@@ -12,15 +12,14 @@ from typing import Any
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries
 from zoo.errors import PublishRefusedError
-from zoo.models.publishing.model_card.backbones import (
+from zoo.models.publishing.model_card.description import (
     get_backbones,
     render_backbone_licences,
-)
-from zoo.models.publishing.model_card.description import (
     render_coordinates,
     render_description,
     render_landmarks,
     render_limits,
+    render_results,
     render_training,
 )
 from zoo.models.publishing.model_card.markdown import (
@@ -28,7 +27,6 @@ from zoo.models.publishing.model_card.markdown import (
     render_image,
     single_line,
 )
-from zoo.models.publishing.model_card.results import render_results
 from zoo.models.publishing.model_card.usage import render_usage
 from zoo.package.card_edits import NOTES_BEGIN, NOTES_END
 from zoo.package.schema import check_evaluation, check_license

@@ -1,4 +1,4 @@
-"""The sections of a card that describe the model: parts, training, landmarks, input and limits."""
+"""The sections of a card that describe the model: parts, scores, training, input and limits."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from zoo.models.publishing.model_card.markdown import (
     inline_code,
     render_list,
     render_table,
+    single_line,
 )
-from zoo.package.backbones import get_references
+from zoo.package.backbones import BackboneReference, get_references
 from zoo.package.schema import describe_input
 
 STUDENT = "pipelines/student"
@@ -22,6 +23,11 @@ STUDENT_LIMIT = (
     "It knows only the subject and the views that it was taught, and follows one subject at a "
     "time. It may take a lookalike for it. Frames without its subject get no points."
 )
+RESULT_ORIGINS = {
+    "ours": "Measured with this package",
+    "third-party": "Measured by others",
+    "reported-by-paper": "Reported by the paper for its own model, not measured here",
+}
 
 
 def render_description(config: Mapping[str, Any]) -> str:
@@ -182,3 +188,70 @@ def _render_training_statistics(config: Mapping[str, Any]) -> str:
         f"{statistics['images']} of these have {', '.join(ranges)} (values in [0, 1]; the image "
         "is 2 wide)."
     )
+
+
+def render_results(results: Sequence[Mapping[str, Any]]) -> str:
+    """Return one table per origin, so that numbers of different origin are never mixed."""
+    sections = []
+    for origin, title in RESULT_ORIGINS.items():
+        if rows := [row for row in results if row["origin"] == origin]:
+            baselines = list(dict.fromkeys(name for row in rows for name in row["baselines"]))
+            header = ["data", "protocol", "metric", "value", "interval", "n"]
+            header += [escape(name.replace("_", " ")) for name in baselines] + ["crop"]
+            table = render_table(header, [_result_cells(row, baselines) for row in rows])
+            sections.append(f"### {title}\n\n{table}\n\n{_render_protocols(rows)}")
+    return "\n\n".join(sections) or "This package stores no scores."
+
+
+def _result_cells(row: Mapping[str, Any], baselines: Sequence[str]) -> list[str]:
+    data, higher_is_better = row["dataset"], row["higher_is_better"]
+    arrow = ""
+    if higher_is_better is not None:
+        arrow = " ↑" if higher_is_better else " ↓"
+    interval = [format_number(end) for end in row["interval"] or ()]
+    return [
+        escape(data["name"]) + (f", {escape(data['split'])}" if data["split"] else ""),
+        inline_code(row["protocol"]),
+        f"{inline_code(row['metric'])}, {escape(row['unit'])}{arrow}",
+        f"**{format_number(row['value'])}**",
+        " to ".join(interval) if len(interval) == 2 else "",
+        format_number(row["n"]),
+        *(format_number(row["baselines"].get(name)) for name in baselines),
+        escape(row["crop"]),
+    ]
+
+
+def _render_protocols(rows: Sequence[Mapping[str, Any]]) -> str:
+    lines: dict[str, None] = {}
+    for row in rows:
+        source = [escape(row["date"]), escape(row["library"]), inline_code(row["command"])]
+        provenance = f" ({', '.join(filter(None, source))})" if any(source) else ""
+        definition = escape(row["definition"]) or "no definition was given"
+        label = f"{inline_code(row['protocol'])}, {inline_code(row['metric'])}"
+        lines[f"- {label}: {definition}{provenance}"] = None
+    return "\n".join(lines)
+
+
+def get_backbones(config: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the pretrained backbones of a package; the schema allows any value in ``training``."""
+    rows = config["training"].get("pretrained")
+    return [row for row in rows if isinstance(row, Mapping)] if isinstance(rows, list) else []
+
+
+def get_backbone_license(config: Mapping[str, Any], reference: BackboneReference) -> str | None:
+    """Return the licence that a package states for a backbone that it refers to, if any."""
+    rows = (row for row in get_backbones(config) if row.get("part") == reference.part)
+    return next((single_line(row["license"]) for row in rows if row.get("license")), None)
+
+
+def render_backbone_licences(config: Mapping[str, Any]) -> str:
+    """Return a paragraph on pretrained backbones and their licences; '' if there are none."""
+    lines = []
+    for row in get_backbones(config):
+        name, licence = inline_code(row.get("name")), escape(row.get("license")) or "not stated"
+        source = f"{name}, licence: {licence}"
+        if row.get("file"):
+            source = f"a local file; if that is a copy of {source}"
+        lines.append(f"- {inline_code(row.get('part'))}: {source}")
+    intro = "These parts started from pretrained weights, whose terms also apply:"
+    return f"\n\n{intro}\n\n" + "\n".join(lines) if lines else ""

@@ -10,7 +10,7 @@ from typing import Any
 
 from zoo.catalog.overview import get_crop_scale, has_detector
 from zoo.formatting import format_number
-from zoo.models.publishing.model_card.backbones import (
+from zoo.models.publishing.model_card.description import (
     get_backbone_license,
 )
 from zoo.models.publishing.model_card.markdown import (
