@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from typing import Any
 
 from zoo.cli.output import (
     CFG_OPTIONS,
@@ -62,17 +63,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--precision", **PRECISION_OPTION)
 
 
-def run(
-    configs: Sequence[str],
-    minutes: float,
-    grid: Sequence[str],
-    seeds: int,
-    data: str | None,
-    out: str,
-    launcher: str,
-    device: str | None = None,
-    cfg_options: Sequence[str] = (),
-) -> CommandResult:
+def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.config.options import parse_options
@@ -80,18 +71,7 @@ def run(
     from zoo.training.compare import compare
 
     try:
-        result = compare(
-            configs,
-            data,
-            grid=grid,
-            options=parse_options(cfg_options),
-            seeds=seeds,
-            minutes=minutes,
-            out=out,
-            parallel=True,
-            device=device,
-            launcher=launcher,
-        )
+        result = compare(options=parse_options(cfg_options), parallel=True, **arguments)
     except KeyboardInterrupt as interrupt:
         if not isinstance(stop := interrupt.__cause__, Interrupted):
             raise

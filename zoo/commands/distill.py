@@ -27,6 +27,7 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Sequence
+from typing import Any
 
 from zoo.cli.output import (
     CFG_OPTIONS,
@@ -56,21 +57,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--precision", **PRECISION_OPTION)
 
 
-def run(
-    teacher: str,
-    data: str,
-    out: str,
-    cfg_options: Sequence[str],
-    device: str | None = None,
-    subject: str | None = None,
-) -> CommandResult:
+def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.training.runner import Interrupted
     from zoo.distillation.distill import distill
 
     try:
-        job = distill(teacher, data, out, options=cfg_options, device=device, subject=subject)
+        job = distill(options=cfg_options, **arguments)
     except Interrupted as stop:
         document = {"checkpoint": os.path.normpath(stop.checkpoint)}
         return CommandResult(document, ["Stopped. The same command continues."], 128 + stop.signal)

@@ -32,7 +32,7 @@ import argparse
 import math
 import os
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from zoo.cli.output import (
     CFG_OPTIONS,
@@ -95,16 +95,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(
-    data: str,
-    labels: str | None,
-    model: str | None,
-    out: str,
-    cfg_options: Sequence[str],
-    device: str | None = None,
-    init: str | None = None,
-    config: str | None = None,
-    minutes: float | None = None,
-    plan: str | None = None,
+    data: str, labels: str | None, out: str, cfg_options: Sequence[str], **arguments: Any
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -113,18 +104,7 @@ def run(
     from zoo.fewshot.fit import fit
 
     try:
-        result = fit(
-            data,
-            out,
-            labels=labels,
-            model=model,
-            init=init,
-            options=cfg_options,
-            device=device,
-            config=config,
-            minutes=minutes,
-            plan=plan,
-        )
+        result = fit(data, out, labels=labels, options=cfg_options, **arguments)
     except (Interrupted, KeyboardInterrupt) as stop:
         has_model = os.path.isfile(os.path.join(out, "last.pth"))
         kept = f" The best model so far is in {out}." if has_model else ""

@@ -24,7 +24,7 @@ from zoo.errors import ZooError
 from zoo.evaluation.evaluate import score
 from zoo.formatting import to_json
 from zoo.reports.html_pages import Table, write_tables, write_text
-from zoo.reports.result_tables import ranking_table
+from zoo.reports.result_tables import ranking_tables
 
 Rows = list[dict[str, Any]]
 Points = list[tuple[int, float]]
@@ -140,23 +140,15 @@ def _extract_curves(extra: Mapping[str, float]) -> dict[str, Points]:
 
 def leaderboard_tables(scores: Mapping[str, Rows]) -> dict[str, Table]:
     """Return a table for each protocol, the best model first."""
-    by_title: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    for ref, rows in scores.items():
-        for row in rows:
-            by_title.setdefault(f"{row['protocol']} ({row['unit']})", []).append((ref, row))
-    return {title: ranking_table(rows) for title, rows in by_title.items()}
+    return ranking_tables((ref, row) for ref, rows in scores.items() for row in rows)
 
 
 def leaderboard_warnings(scores: Mapping[str, Rows]) -> list[str]:
     """Return warnings about test data leakage, and about models scored on different frames."""
-    lines = [f"{ref}: {text}" for ref, rows in scores.items() for text in _unique_warnings(rows)]
-    digests: dict[str, str] = {}
+    lines, digests = list[str](), dict[str, str]()
     for ref, rows in scores.items():
         for row in rows:
+            lines += [f"{ref}: {text}" for text in row.get("warnings", ())]
             if digests.setdefault(row["protocol"], row["of"]["digest"]) != row["of"]["digest"]:
                 lines.append(f"{ref}: {row['protocol']} was scored on other frames or sources")
-    return lines
-
-
-def _unique_warnings(rows: Rows) -> list[str]:
-    return list(dict.fromkeys(text for row in rows for text in row.get("warnings", ())))
+    return list(dict.fromkeys(lines))

@@ -16,8 +16,8 @@ from typing import Any
 
 from registry.errors import ConfigError
 from zoo.formatting import format_number
+from zoo.reports.html_pages import Table
 
-Table = list[list[str]]  # the first row is the header
 UNAVAILABLE = "unavailable"
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from zoo.reports.html_pages import Table, write_tables, write_text
 
 Result = Mapping[str, Any]
 
+SCORE_KEYS = ("scores", "label_free")  # of a result; each has rows as in metrics.json
 MIN_RUNS = 4  # needed to compute a correlation
 
 
@@ -108,14 +109,8 @@ def comparison_tables(
             for name in names
         ]
         summary.append([group, str(len(members)), *cells])
-    tables = {"All": summary}
-    rows = [(result["name"], row) for result in finished for row in result["scores"]]
-    rows += [(result["name"], row) for result in finished for row in result["label_free"]]
-    by_title: dict[str, list[tuple[str, Mapping[str, Any]]]] = {}
-    for name, row in rows:
-        by_title.setdefault(f"{row['protocol']} ({row['unit']})", []).append((name, row))
-    for title, named_rows in by_title.items():
-        tables[title] = ranking_table(named_rows)
+    rows = [(run["name"], row) for key in SCORE_KEYS for run in finished for row in run[key]]
+    tables = {"All": summary, **ranking_tables(rows)}
     if agreement:
         header = list(agreement[0])
         tables["Choosing without labels"] = [
@@ -128,7 +123,15 @@ def comparison_tables(
     return tables
 
 
-def ranking_table(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Table:
+def ranking_tables(rows: Iterable[tuple[str, Mapping[str, Any]]]) -> dict[str, Table]:
+    """Return a table for each protocol of some named rows, by its title."""
+    by_title: dict[str, list[tuple[str, Mapping[str, Any]]]] = {}
+    for name, row in rows:
+        by_title.setdefault(f"{row['protocol']} ({row['unit']})", []).append((name, row))
+    return {title: _ranking_table(named_rows) for title, named_rows in by_title.items()}
+
+
+def _ranking_table(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Table:
     """Return the value of one protocol for each named row beside its baselines, the best first."""
     sign = -1 if rows[0][1]["higher_is_better"] else 1
     extra = dict.fromkeys(k for _, row in rows for k in row["extra"] if k.endswith(RIDGE_KEY))
@@ -226,7 +229,7 @@ def summarize_comparison(
 
 def _describe_units(runs: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the scores with their units, by whether lower or higher is better."""
-    rows = [row for run in runs for key in ("scores", "label_free") for row in run.get(key, ())]
+    rows = [row for run in runs for key in SCORE_KEYS for row in run.get(key, ())]
     lines = []
     for direction, higher in (("lower", False), ("higher", True)):
         names = dict.fromkeys(

@@ -72,7 +72,7 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert result["cross_validation_error"] == row["value"]
     gain = 1.5**-0.3  # from half as many labels again
     assert result["confidence_interval"] == pytest.approx([gain * end for end in row["interval"]])
-    assert 0 < result["error_with_more_labels"] < result["expected_error"]
+    assert 0 < result["error_with_twice_the_labels"] <= result["expected_error"]
     assert result["held_out"] == "frames"
     # how far the models are off in the frames that they do not know, by hand
     store, off = FrameStore(data, 32), {}

@@ -23,7 +23,6 @@ from zoo.models.model import Model
 from zoo.training.assembly import RUN_LOGS
 from zoo.training.labels.label_table import normalize, single_poses
 
-NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
 ALTERNATIVES = ("small", "large")  # models beside the result
 METHOD_DESCRIPTIONS = {
     "heatmaps": "a network of heatmaps",
@@ -54,7 +53,6 @@ class FitResult:
         cross_validation_error: measured on the held-out frames, in folds with fewer labels and
             steps than the model has; also in metrics.json.
         confidence_interval: 95 % interval of ``expected_error``; wide if there are few labels.
-        error_with_more_labels: expected error with ten more labelled frames.
         best_baseline: name and cross-validation error of the best method without a network; None
             if a keypoint is labelled too rarely for any of them to predict it.
         held_out: "recordings" if the errors are those of new recordings; "frames" if they are those
@@ -84,11 +82,10 @@ class FitResult:
     keypoint_names: NDArray[np.str_]
     num_labelled_frames: int
     keypoint_errors_px: NDArray[np.float64]
-    expected_error: float
-    cross_validation_error: float
-    confidence_interval: Sequence[float]
-    error_with_more_labels: float
-    best_baseline: tuple[str, float] | None
+    expected_error: float = np.nan
+    cross_validation_error: float = np.nan
+    confidence_interval: Sequence[float] = (np.nan, np.nan)
+    best_baseline: tuple[str, float] | None = None
     held_out: Literal["recordings", "frames"] = "frames"
     has_detector: bool = False
     suspect_labels: Sequence[SuspectLabel] = ()
@@ -177,7 +174,6 @@ def summarize(
     keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
     is_in_a_crop = (np.abs(normalize(store, labels)) <= 1).all(axis=-1).any(axis=0)
     keypoint_errors[~is_in_a_crop] = np.nan
-    gain_from_more = (num_frames / (num_frames + NUM_EXTRA_FRAMES)) ** cv.LEARNING_CURVE_EXPONENT
     usable_baselines = [
         (name, error)
         for name, error in baselines.items()
@@ -192,7 +188,6 @@ def summarize(
         expected_error=ratio * best["value"],
         cross_validation_error=best["value"],
         confidence_interval=[ratio * bound for bound in best["interval"]],
-        error_with_more_labels=ratio * best["value"] * gain_from_more,
         best_baseline=min(usable_baselines, key=lambda item: item[1], default=None),
         held_out="recordings" if by_recording else "frames",
         suspect_labels=tuple(suspects),
