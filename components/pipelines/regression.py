@@ -15,7 +15,7 @@ from registry.roles import PIPELINES
 
 @PIPELINES.register_module("pipelines/regression")
 class Regression(BasePipeline):
-    """image_pipeline -> linear layer, which ``keypoint-zoo fit --model`` fits to a few labels.
+    """image_pipeline -> linear layer, which learns from a few labels.
 
     Args:
         image_pipeline: trained and frozen; detects K landmarks in an image.

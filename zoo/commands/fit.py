@@ -59,11 +59,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "DATA/points.csv, or else those in the dataset",
     )
     parser.add_argument(
-        "--model",
-        metavar="REF",
-        help="a model trained without labels: also try a ridge regression on its landmarks",
-    )
-    parser.add_argument(
         "--init",
         metavar="REF",
         help="continue from a model of `fit`, also if keypoints were added, renamed or removed",
@@ -194,17 +189,14 @@ def _describe_errors(result: FitResult) -> list[str]:
 
 
 def _describe_models(result: FitResult, out: str) -> list[str]:
-    errors, lines = result.method_errors, []
-    if "ridge" in errors:
-        methods = ", ".join(f"{name} {errors[name]:.1f} %" for name in ("heatmaps", "ridge"))
-        lines.append(f"the better of two methods: {methods}")
-    if len(result.crops_per_second) > 1:
-        rows = [["model", "expected error, %", "speed here, crops per second"]]
-        for method, speed in result.crops_per_second.items():
-            folder = out if method == "heatmaps" else os.path.join(out, method)
-            rows.append([folder, f"{errors[method]:.2f}", f"{speed:.{1 if speed < 10 else 0}f}"])
-        lines += ["", *format_table(rows)]
-    return lines
+    if len(result.crops_per_second) < 2:
+        return []
+    rows = [["model", "expected error, %", "speed here, crops per second"]]
+    for method, speed in result.crops_per_second.items():
+        folder = out if method == "heatmaps" else os.path.join(out, method)
+        error = result.method_errors[method]
+        rows.append([folder, f"{error:.2f}", f"{speed:.{1 if speed < 10 else 0}f}"])
+    return ["", *format_table(rows)]
 
 
 def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list[str]:

@@ -15,7 +15,6 @@ from components.data.store.reader import FrameStore
 from registry.advice import public_function
 from registry.config.options import parse_options
 from registry.errors import ConfigError
-from registry.framing import unwrap_node
 from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
@@ -29,14 +28,13 @@ from zoo.fewshot.detection.detector_training import build_detector
 from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.evaluation.conclusion import conclude, conclude_untested
-from zoo.fewshot.evaluation.linear_probe import LinearProbe, load_landmark_model
 from zoo.fewshot.evaluation.report import FitResult as FitResult
 from zoo.fewshot.labels.propagation import open_propagated
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
 from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
-from zoo.fewshot.recipe import DEFAULT_RECIPE, PIXELS, Recipe, load_recipe
+from zoo.fewshot.recipe import DEFAULT_RECIPE, Recipe, load_recipe
 from zoo.fewshot.settings import choose_recipe, find_obstacle, load_chosen_recipe
 from zoo.fewshot.status import Status
 from zoo.fewshot.training import warm_start
@@ -66,7 +64,6 @@ def fit(
     out: str | Path = "work_dirs/named",
     *,
     labels: str | Path | None = None,
-    model: str | Path | None = None,
     init: str | Path | None = None,
     options: Sequence[str] | Mapping[str, Any] = (),
     device: str | None = None,
@@ -96,9 +93,6 @@ def fit(
         out: folder of the run.
         labels: a keypoint file from ``keypoint-zoo annotate``, DeepLabCut, SLEAP or in COCO
             format. Default: ``points.csv`` in ``data``, or else the labels stored in the dataset.
-        model: a model trained without labels, as for ``zoo.load``. A ridge regression on its
-            landmarks is tested on the same folds and saved in ``out/ridge``; the result describes
-            the better method.
         init: a model from ``fit`` to continue from, as for ``zoo.load``. Its outputs are kept for
             keypoints of the same name. The tests start from it too, and hold out only labels that
             it has not learned.
@@ -144,7 +138,7 @@ def fit(
                 )
             request = Request(minutes, plan, start)
             with use_precision(settings.settle_precision(out, recipe, store)):
-                result = _fit(recipe, data, store, out, labels, model, init, initial, request)
+                result = _fit(recipe, data, store, out, labels, init, initial, request)
             provenance.update_record(out, labelled_frames=result.num_labelled_frames)
             return result
 
@@ -155,7 +149,6 @@ def _fit(
     store: FrameStore,
     out: Path,
     labels: str | Path | None,
-    model: str | Path | None,
     init: str | Path | None,
     initial: Model | None,
     request: Request,
@@ -167,11 +160,6 @@ def _fit(
             f"{name} is neither placed nor hidden in {format_count(count, 'labelled frame')}, so "
             "the model does not learn when it is hidden. Finish them with keypoint-zoo annotate."
         )
-    if model is not None and not is_tested:
-        raise ConfigError(
-            f"--model compares two methods in a test, which needs {MIN_LABELLED_FRAMES} labels. "
-            "Label more, or leave it out."
-        )
     unused = sorted(recipe.options.keys() & settings.PROPAGATION_VARIABLES)
     has_begun = settings.has_begun(out)  # it must then be repeated with the same options
     if unused and is_tested and not recipe.is_student and not has_begun:
@@ -181,8 +169,6 @@ def _fit(
     initial_sizes = None
     if init is not None and initial is not None:
         initial_sizes = warm_start.initial_options(initial, init, recipe, store)
-    if model is not None:
-        load_landmark_model(model)  # a wrong one is refused before anything is trained
     has_backbone = settings.begin(recipe, out, store, initial)
     known = set() if init is None else warm_start.learned_frames(init)
     if not is_tested:
@@ -209,9 +195,8 @@ def _fit(
         status.show("looking at the frames", budget.seconds_left())
         with log_to(log):
             old = None if initial is None else initial.instance_detector
-            keep_frames = model is not None
             steps = schedule if is_tested else replace(schedule, validate_detector=False)
-            detector = learn_detector(store, recipe, out / TRIALS_DIR, old, steps, keep_frames)
+            detector = learn_detector(store, recipe, out / TRIALS_DIR, old, steps)
         whole = store
         if detector is not None and detector.crops is not None:
             data, labels, store = detector.crops, None, FrameStore(detector.crops)
@@ -226,8 +211,6 @@ def _fit(
             names = store.keypoint_names
             planned["flip_pairs"] = store.flip_pairs or flip_pairs_from_names(names, any_case=True)
         recipe = recipe.derive(label_options(data, labels, {**planned, **recipe.options}))
-        dataset = unwrap_node(recipe.configs[PIXELS]["data"]["train"])
-        probe = None if model is None else LinearProbe(model, dataset)
         write_labels(saved_labels, table)
 
         if schedule.tests_new_labels:
@@ -249,7 +232,7 @@ def _fit(
             status.show("scoring", 0)
             if validation is None:
                 return conclude_untested(assembler, given)
-            return conclude(assembler, validation, detected(), probe, given)
+            return conclude(assembler, validation, detected(), given)
 
 
 def _detect_held_out(plan: Runs, whole: FrameStore) -> DetectedCrops:

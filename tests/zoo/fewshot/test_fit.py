@@ -34,7 +34,6 @@ from zoo.cli import main
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.fewshot.evaluation.cross_validation import mask_unlearnable, mean_baseline_errors
-from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.planning.config_options import label_options, rotation_spread
 from zoo.fewshot.training.pseudo_labels import track_labels
 from zoo.training.labels.label_table import from_normalized, normalize, open_labelled
@@ -113,56 +112,6 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert zoo.load(out / "package").keypoints["names"] == list(NAMES)
 
 
-@pytest.mark.exhaustive
-def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, tmp_path, capsys):
-    model, session, out = (
-        zoo.load("factorized-puppets"),
-        AnnotationSession(data, NAMES),
-        tmp_path / "named",
-    )
-    store = FrameStore(data, model.preprocess.image_size)
-    images = torch.from_numpy(np.stack([store.image(0, t) for t in range(60)]))
-    images = images.permute(0, 3, 1, 2) / 255
-    xy = model.predict(images).landmarks.xy
-    true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
-    for t in range(0, 60, 2):
-        session.set_instances(0, t, [((true[t] + 1) / 2).tolist()])
-    args = ["fit", str(data), "--out", str(out), *SMALL_ARGS, "model.feature_encoder=none"]
-    assert main([*args, "--model", "forecast-puppets"]) == 2
-    assert "has no landmarks of its own" in capsys.readouterr().err
-    assert not out.exists()
-    assert main([*args, "--model", "factorized-puppets", "--json"]) == 0
-    result = json.loads(capsys.readouterr().out)
-    assert result["folder"] == str(out / "ridge")
-    assert (
-        result["expected_error"]
-        == result["method_errors"]["ridge"]
-        < 0.5
-        < result["method_errors"]["heatmaps"]
-    )
-    assert main([*args, "--model", "factorized-puppets"]) == 0  # again, in words
-    assert f"predict {out / 'ridge'} YOUR_VIDEO --out" in capsys.readouterr().out
-    assert main(["publish", result["folder"], "--license", "mit"]) == 0
-    package, file = out / "ridge" / "package", tmp_path / "ridge.pt2"
-    assert main(["export", str(package), "--format", "torch_export", "--out", str(file)]) == 0
-    assert (
-        "ridge regression on discovered landmarks, from 30" in (package / "README.md").read_text()
-    )
-    for named in map(zoo.load, (result["folder"], package)):
-        assert named.keypoints["names"] == list(NAMES)
-        torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
-
-
-@pytest.mark.slow
-def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
-    labels = annotated(data, 9).file
-    ridge = LinearProbe("factorized-puppets", {"root": str(data), "annotations": str(labels)})
-    part = np.repeat([0, 1, 2], 3)
-    before = ridge.cross_predict(part)
-    ridge.keypoints[:3] += 0.5
-    assert (ridge.cross_predict(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("parts", [2, 4])
 def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
@@ -206,9 +155,6 @@ def test_what_is_missing_is_reported(data, tmp_path, capsys):
     assert "keypoint-zoo annotate" in error_text("fit", str(data), "--out", str(tmp_path / "a"))
     assert "--points nose" in error_text("annotate", str(data), "--no-browser")
     session = annotated(data, 2)
-    assert "needs 4 labels" in error_text(
-        "fit", str(data), "--model", "any", "--out", str(tmp_path / "a")
-    )
     for clip, t in AnnotationSession(data, NAMES, 5).proposed:
         session.set_instances(clip, t, [[[0.5, 0.5], None]])
     assert "no frame has the point tail" in error_text(

@@ -38,7 +38,7 @@ SAVED += ["factorized_people", "forecast_people"]
 
 
 def config(name):
-    if name == "ridge":  # keypoint-zoo fit --model writes this config; no file has it
+    if name == "ridge":  # stored models have this config, but no file does
         inner = config("imm_puppets")
         sizes = {"num_landmarks": inner["num_landmarks"], "num_keypoints": 3}
         named = {"type": "pipelines/regression", "image_pipeline": inner["model"], **sizes}

@@ -82,7 +82,6 @@ def learn_detector(
     folder: Path,
     initial: nn.Module | None,
     schedule: Schedule,
-    keep_frames: bool = False,
 ) -> TrainedDetector | None:
     """Train the recipe's detector in ``folder``, or take the one that is there.
 
@@ -97,7 +96,6 @@ def learn_detector(
         folder: for `DETECTOR_FILE` and `CROPS_DIR`.
         initial: a detector to start from.
         schedule: has the detector's length.
-        keep_frames: cut no new crops of a single animal, since another model knows the stored ones.
 
     Returns:
         None if whole frames are better, or if they are gone and the stored crops can serve; never
@@ -120,7 +118,7 @@ def learn_detector(
         if not (single or is_cropped):
             raise ConfigError(f"a frame has several animals, so model.{DETECTOR} cannot be None.")
         return None
-    needs_crops = not single or (not keep_frames and _gains_from_crops(frames, crops, is_cropped))
+    needs_crops = not single or _gains_from_crops(frames, crops, is_cropped)
     is_required |= any(frame.is_empty for frame in frames.values())  # only it can find nothing
     needs_crops |= is_required and not is_cropped
     if not (needs_crops or is_cropped):

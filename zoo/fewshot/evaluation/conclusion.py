@@ -26,7 +26,6 @@ from registry.training.work_dir import load_pipeline
 from registry.type_aliases import Array
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE, to_batch
-from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.evaluation.model_selection import Validation, choose_models
 from zoo.fewshot.evaluation.report import FitResult, method_folder, summarize
 from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
@@ -55,7 +54,6 @@ def conclude(
     assembler: Assembler,
     validation: Validation,
     detected: DetectedCrops,
-    probe: LinearProbe | None,
     given: FrameStore,
 ) -> FitResult:
     """Write the scores and the learning curve of the saved models, and return the result."""
@@ -70,7 +68,6 @@ def conclude(
         folders,
         plan.folds,
         plan.by_recording,
-        probe,
         out,
         plan.schedule.split,
         calibrated_logits(mass, mass.new_tensor(TYPICAL)).numpy(),
@@ -85,7 +82,7 @@ def conclude(
         result,
         exchanged_keypoints=exchanged,
         next_frame=next_frame,
-        has_detector=plan.finds_subject and result.folder == out,
+        has_detector=plan.finds_subject,
         tests_from_scratch=plan.tests_from_scratch,
         num_missed=detected.num_missed,
         crops_per_second={m: crops_per_second(method_folder(out, m), images) for m in models},

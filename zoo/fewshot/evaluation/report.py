@@ -13,10 +13,8 @@ from numpy.typing import NDArray
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
 from registry.evaluation.evaluator import write_metrics
-from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.fewshot.evaluation import cross_validation as cv
-from zoo.fewshot.evaluation.linear_probe import LinearProbe
 from zoo.fewshot.planning.schedule import StageScores
 from zoo.models.load import load
 from zoo.models.model import Model
@@ -28,7 +26,6 @@ METHOD_DESCRIPTIONS = {
     "heatmaps": "a network of heatmaps",
     "small": "a small network of heatmaps, without the backbone",
     "large": "a network of heatmaps, with the backbone",
-    "ridge": "ridge regression on discovered landmarks",
 }
 
 
@@ -41,10 +38,10 @@ class FitResult:
     labels nothing is tested: ``num_held_out`` is 0, and all errors are NaN.
 
     Attributes:
-        folder: the run of the best method, for ``zoo.load``, ``zoo.predict`` and ``publish``.
+        folder: the run, for ``zoo.load``, ``zoo.predict`` and ``publish``.
         method_errors: expected error of ``heatmaps``; if that has a backbone, of the ``small``
             model without it, in ``folder/small``; else of a more accurate ``large`` one, if any, in
-            ``folder/large``; and of ``ridge`` if a model was given.
+            ``folder/large``.
         keypoint_names: (J,) strings.
         num_labelled_frames: the frames that the model learned from.
         keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording; NaN
@@ -66,7 +63,7 @@ class FitResult:
             ``exchanged_with``, and in pixels ``x``, ``y``, ``predicted_x`` and ``predicted_y``.
         num_held_out, num_missed: the animals that the errors were measured on, and how many of
             them that detector did not find. These count with a crop around their labels.
-        crops_per_second: of each method with heatmaps, on this device and without the detector.
+        crops_per_second: of each method, on this device and without the detector.
         learning_curve: an entry for each stage, with ``minutes``, and with ``error``,
             ``small_error`` and ``training_error`` as measured; also in learning_curve.png.
         error_with_twice_the_labels: a forecast from the gap between held-out and training error.
@@ -128,12 +125,11 @@ def summarize(
     fold_runs: Sequence[Path],
     folds: Array,
     by_recording: bool,
-    probe: LinearProbe | None,
     out: Path,
     split: bool = False,
     confidence: Array | None = None,
 ) -> FitResult:
-    """Write each method's cross-validation error to its metrics.json; describe the best one.
+    """Write each method's cross-validation error to its metrics.json, and return the result.
 
     The labels that the held-out predictions contradict are written to ``out`` too. With
     ``split``, the tested run is the model itself. ``confidence`` (F, J) is that of ``heatmaps``.
@@ -147,16 +143,6 @@ def summarize(
     write_suspects(out, suspects)
     baselines = cv.mean_baseline_errors([run / "metrics.json" for run in fold_runs])
     rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
-    if probe is None and (ridge := out / "ridge").is_dir():
-        write_line(f"{ridge} is of an earlier call with --model, and is left as it is.")
-    if probe is not None:
-        probe.save(method_folder(out, "ridge"))
-        by_name = dict(zip(probe.frame_names, probe.cross_predict(folds)))
-        # the image centre stands in for a keypoint that no other fold shows
-        predicted = np.nan_to_num(np.stack([by_name[name] for name in held_out.frame_names]))
-        rows["ridge"] = cv.error_row(
-            held_out._replace(predicted=predicted), names, {**baselines, "untrained": None}
-        )
     validation = "a validation split of" if split else "cross-validation over"
     for method, row in rows.items():
         row["definition"] = (
@@ -166,8 +152,7 @@ def summarize(
         )
         write_metrics([row], method_folder(out, method) / "metrics.json")
 
-    best_method = min((m for m in rows if m not in ALTERNATIVES), key=lambda m: rows[m]["value"])
-    best = rows[best_method]
+    best = rows["heatmaps"]
     held_out_share = np.mean(folds != cv.NO_FOLD) / len(fold_runs)  # of a fold run, on average
     ratio = 1.0 if split else float(1 - held_out_share) ** cv.LEARNING_CURVE_EXPONENT
     # shrink towards the mean: the keypoints' ranking is more reliable than their differences
@@ -180,7 +165,7 @@ def summarize(
         if error is not None and name != "untrained"
     ]
     return FitResult(
-        folder=method_folder(out, best_method),
+        folder=out,
         method_errors={method: ratio * row["value"] for method, row in rows.items()},
         keypoint_names=np.array(names),
         num_labelled_frames=num_frames,
