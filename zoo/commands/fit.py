@@ -32,7 +32,7 @@ import argparse
 import math
 import os
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from zoo.cli.output import (
     CFG_OPTIONS,
@@ -57,11 +57,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="keypoints of some of its frames, in any format of labels or results; default: "
         "DATA/points.csv, or else those in the dataset",
-    )
-    parser.add_argument(
-        "--model",
-        metavar="REF",
-        help="a model trained without labels: also try a ridge regression on its landmarks",
     )
     parser.add_argument(
         "--init",
@@ -95,16 +90,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(
-    data: str,
-    labels: str | None,
-    model: str | None,
-    out: str,
-    cfg_options: Sequence[str],
-    device: str | None = None,
-    init: str | None = None,
-    config: str | None = None,
-    minutes: float | None = None,
-    plan: str | None = None,
+    data: str, labels: str | None, out: str, cfg_options: Sequence[str], **arguments: Any
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -113,18 +99,7 @@ def run(
     from zoo.fewshot.fit import fit
 
     try:
-        result = fit(
-            data,
-            out,
-            labels=labels,
-            model=model,
-            init=init,
-            options=cfg_options,
-            device=device,
-            config=config,
-            minutes=minutes,
-            plan=plan,
-        )
+        result = fit(data, out, labels=labels, options=cfg_options, **arguments)
     except (Interrupted, KeyboardInterrupt) as stop:
         has_model = os.path.isfile(os.path.join(out, "last.pth"))
         kept = f" The best model so far is in {out}." if has_model else ""
@@ -214,17 +189,14 @@ def _describe_errors(result: FitResult) -> list[str]:
 
 
 def _describe_models(result: FitResult, out: str) -> list[str]:
-    errors, lines = result.method_errors, []
-    if "ridge" in errors:
-        methods = ", ".join(f"{name} {errors[name]:.1f} %" for name in ("heatmaps", "ridge"))
-        lines.append(f"the better of two methods: {methods}")
-    if len(result.crops_per_second) > 1:
-        rows = [["model", "expected error, %", "speed here, crops per second"]]
-        for method, speed in result.crops_per_second.items():
-            folder = out if method == "heatmaps" else os.path.join(out, method)
-            rows.append([folder, f"{errors[method]:.2f}", f"{speed:.{1 if speed < 10 else 0}f}"])
-        lines += ["", *format_table(rows)]
-    return lines
+    if len(result.crops_per_second) < 2:
+        return []
+    rows = [["model", "expected error, %", "speed here, crops per second"]]
+    for method, speed in result.crops_per_second.items():
+        folder = out if method == "heatmaps" else os.path.join(out, method)
+        error = result.method_errors[method]
+        rows.append([folder, f"{error:.2f}", f"{speed:.{1 if speed < 10 else 0}f}"])
+    return ["", *format_table(rows)]
 
 
 def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list[str]:
@@ -243,7 +215,7 @@ def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list
 
 
 def _advise(result: FitResult, out: str) -> list[str]:
-    from zoo.fewshot.evaluation.advice import CURVE_FILE
+    from zoo.fewshot.evaluation.conclusion import CURVE_FILE
 
     if not result.learning_curve:
         return []

@@ -7,7 +7,7 @@ import math
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, overload
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -16,6 +16,7 @@ from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
 from registry.image_size import as_pair
 from registry.io import checkpoint
+from registry.io.checkpoint import upgrade_state_dict
 from registry.io.run_record import read_framing
 from registry.migrations.configs import migrate_architecture
 from registry.migrations.runs import read_package_framing
@@ -25,15 +26,14 @@ from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import to_plain
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
-from zoo.errors import IntegrityError, UnknownEntryError
+from zoo.errors import IntegrityError, WeightsMismatchError
 from zoo.models import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
-from zoo.models.locate import entry_from_package, locate, resolve_reference
+from zoo.models.locate import entry_from_package, locate, locate_backbones, resolve_reference
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.models.resource_limits import ResourceLimits
 from zoo.models.runs import open_run
-from zoo.models.weights import drop_training_only, load_weights, read_backbones
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
 from zoo.package.safetensors_io import read_tensors
@@ -41,36 +41,7 @@ from zoo.package.schema import check_conditions
 
 # A backbone is built whole before the layers after those in use are removed; a ViT-B fits.
 MAX_PRUNED_ELEMENTS = 1 << 27
-
-
-@overload
-def load(
-    ref: str | os.PathLike[str],
-    *,
-    pretrained: bool = ...,
-    device: str = ...,
-    dtype: torch.dtype | None = ...,
-    components: None = ...,
-    train: bool = ...,
-    strict: bool = ...,
-    overrides: Mapping[str, Any] | None = ...,
-    **access: Any,
-) -> Model: ...
-
-
-@overload
-def load(
-    ref: str | os.PathLike[str],
-    *,
-    pretrained: bool = ...,
-    device: str = ...,
-    dtype: torch.dtype | None = ...,
-    components: Sequence[str],
-    train: bool = ...,
-    strict: bool = ...,
-    overrides: Mapping[str, Any] | None = ...,
-    **access: Any,
-) -> nn.ModuleDict: ...
+MAX_LISTED_KEYS = 3  # per type of mismatch, in a message
 
 
 def load(
@@ -79,12 +50,10 @@ def load(
     pretrained: bool = True,
     device: str = "cpu",
     dtype: torch.dtype | None = None,
-    components: Sequence[str] | None = None,
     train: bool = False,
-    strict: bool = True,
     overrides: Mapping[str, Any] | None = None,
     **access: Any,
-) -> Model | nn.ModuleDict:
+) -> Model:
     """Return a trained model, built from its package or run, with checked weights.
 
     A backbone that the package refers to is downloaded once, after a line that names it and its
@@ -97,13 +66,11 @@ def load(
         pretrained: False returns the untrained model, like :func:`build`.
         device: where the model is put.
         dtype: the dtype of its parameters; None for float32, whatever the file stores.
-        components: return only these submodules of the pipeline, in an ``nn.ModuleDict``.
         train: return it in training mode.
-        strict: False also accepts weights that fit in part, and warns once about the others.
         overrides: dotted argument of the architecture -> value.
         **access: ``revision`` (branch, tag or commit, if not in ``ref``), ``namespace`` (the Hub
             user or organisation that is searched for entries without weights; default:
-            ``KEYPOINT_ZOO_NAMESPACE``), ``offline``, ``cache_dir``, ``token``, ``progress`` and
+            ``KEYPOINT_ZOO_NAMESPACE``), ``offline``, ``cache_dir``, ``token`` and
             ``force``: see :class:`zoo.catalog.model_refs.Access`.
 
     Returns:
@@ -122,11 +89,11 @@ def load(
     if not pretrained:
         model = build(ref, overrides=overrides, **access)
     elif reference.kind == "run":
-        model = _load_run(reference.value, overrides, strict)
+        model = _load_run(reference.value, overrides)
     else:
         located = locate(ref, options)
         model = load_package(
-            located.package, entry=located.entry, overrides=overrides, strict=strict, access=options
+            located.package, entry=located.entry, overrides=overrides, access=options
         )
         _apply_entry(model)
     if overrides:
@@ -137,14 +104,7 @@ def load(
         model.preprocess = replace(
             model.preprocess, device=str(parameter.device), dtype=parameter.dtype
         )
-    if components is None:
-        return model
-    children = dict(model.named_children())
-    if missing := [name for name in components if name not in children]:
-        raise UnknownEntryError(
-            f"{ref} has no component '{missing[0]}'. It has {', '.join(children)}."
-        )
-    return nn.ModuleDict({name: children[name] for name in components})
+    return model
 
 
 def build(
@@ -182,7 +142,6 @@ def load_package(
     *,
     entry: Entry | None = None,
     overrides: Mapping[str, Any] | None = None,
-    strict: bool = True,
     access: Access | None = None,
 ) -> Model:
     """Build the model of a checked package and load its weights.
@@ -190,7 +149,7 @@ def load_package(
     Args:
         package: opened with its weights.
         entry: its row of the index; None derives one from the package.
-        overrides, strict: as for :func:`load`.
+        overrides: as for :func:`load`.
         access: how to fetch the backbones that it refers to.
 
     Raises:
@@ -208,17 +167,16 @@ def load_package(
     model._weights_file = package.root.absolute() / "model.safetensors"
     # a backbone's file also has layers that the model lacks, such as a classifier
     referenced = {key: pretrained[key] for key in model.state_dict() if key in pretrained}
-    load_weights(
+    _load_weights(
         model,
-        referenced | read_tensors(package.weights, package.tensors),
+        referenced | read_tensors(package.weights),
         architecture=package.config["architecture"],
         name=package.config["name"],
         overrides=overrides,
-        strict=strict,
     )
     model.ood_detector = load_ood_detector(package.config.get("usual"))
-    _prepare_for_inference(model)
-    if strict and not overrides:  # otherwise it is the caller's model, not the package's
+    to_channels_last(model.eval())
+    if not overrides:  # otherwise it is the caller's model, not the package's
         _check_inference(model, package, num_elements)
     return model
 
@@ -235,26 +193,25 @@ def best_device() -> str:
     return str(select_device())
 
 
-def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> Model:
+def _load_run(path: str, overrides: Mapping[str, Any] | None) -> Model:
     """Build the model of a run and load its weights; see :func:`load`."""
     run = open_run(path)
     state = checkpoint.load(run.checkpoint) if run.state is None else run.state
     with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
         framing = read_framing(run.config, state, run.checkpoint.parent)
         model = _build_from_config(run.config, run.entry(), overrides, framing)
-    load_weights(
+    _load_weights(
         model,
-        drop_training_only(model, checkpoint.model_weights(state)),
+        _drop_training_only(model, checkpoint.model_weights(state)),
         architecture=get_architecture(run.config),
         name=str(run.checkpoint),
         overrides=overrides,
-        strict=strict,
     )
     model.keypoints["edges"] = [list(edge) for edge in model.limbs()]  # they may be learned
     model.ood_detector = load_ood_detector(run.checkpoint.parent / "usual.json")
     model._weights_file = run.checkpoint.absolute()
     model.run_config = _with_overrides(run.config, overrides or {})
-    _prepare_for_inference(model)
+    to_channels_last(model.eval())
     return model
 
 
@@ -310,17 +267,12 @@ def _build_from_package(
         entry=entry,
         keypoints=config["keypoints"],
         preprocess=Preprocess.from_record(read_package_framing(config)),
-        package=replace(package, config=config, weights=bytearray(), golden=bytearray()),
+        package=replace(package, config=config, weights=b"", golden=b""),
     )
 
 
-def _prepare_for_inference(model: Model) -> None:
-    to_channels_last(model.eval())
-
-
 def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:
-    tensors: list[Any] = [*package.tensors.values(), *pretrained.values()]
-    return sum(math.prod(tensor.shape) for tensor in tensors)
+    return package.num_values + sum(tensor.numel() for tensor in pretrained.values())
 
 
 def _has_pruned_backbone(node: Any) -> bool:
@@ -366,3 +318,107 @@ def _check_inference(model: Model, package: Package, num_elements: int) -> None:
         name,
         {count_problem: count == expected_count, frames_problem: model.frames == expected_frames},
     )
+
+
+def _load_weights(
+    pipeline: nn.Module,
+    state: Mapping[str, Tensor],
+    *,
+    architecture: Mapping[str, Any],
+    name: str,
+    overrides: Mapping[str, Any] | None,
+) -> None:
+    """Compare the names, shapes and dtypes of a file's tensors with a pipeline's, and load them.
+
+    Args:
+        pipeline: receives the weights.
+        state: the file's state dict.
+        architecture, name, overrides: what the pipeline was built from, for the message.
+
+    Raises:
+        WeightsMismatchError: they differ; nothing was loaded.
+    """
+    expected, state = pipeline.state_dict(), upgrade_state_dict(pipeline, state)
+    mismatches = _find_mismatches(expected, state)
+    if any(mismatches.values()):
+        summary = ", ".join(_summarize(label, keys) for label, keys in mismatches.items() if keys)
+        message = (
+            f"Weights do not fit {architecture['type']} v{architecture['version']} of "
+            f"'{name}': {summary}."
+        )
+        if overrides:
+            message += f" Overrides: {dict(overrides)}."
+        raise WeightsMismatchError(f"{message} Nothing was loaded.")
+    pipeline.load_state_dict(state)
+
+
+def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:
+    """Fetch the backbones that a package refers to; return all their tensors, by the model's keys.
+
+    Raises:
+        ZooError: see :func:`zoo.hub.backbones.fetch_backbones`; or a file holds no weights.
+    """
+    state: dict[str, Tensor] = {}
+    for reference, file in locate_backbones(package, access).items():
+        from components.layers.pretrained.backbone import read_backbone_weights
+
+        try:
+            tensors = read_backbone_weights(file)
+        except MemoryError:
+            raise
+        except Exception as error:  # the package chose the file, so it may hold anything
+            raise IntegrityError(
+                f"'{package.config['name']}': {reference.source} does not hold the weights of a "
+                f"backbone: {type(error).__name__}: {error}. Do not use the package."
+            ) from error
+        state |= {reference.prefix + key: tensor for key, tensor in tensors.items()}
+    return state
+
+
+def _drop_training_only(pipeline: nn.Module, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return a checkpoint's state dict without the parts that inference lacks, such as critics."""
+    return {key: tensor for key, tensor in state.items() if not _is_training_only(pipeline, key)}
+
+
+def _is_training_only(pipeline: nn.Module, key: str) -> bool:
+    """Return whether a key lies in a submodule that the pipeline has set to None."""
+    module: Any = pipeline
+    for name in key.split(".")[:-1]:
+        if not hasattr(module, name):
+            return False
+        module = getattr(module, name)
+        if module is None:
+            return True
+    return False
+
+
+def _find_mismatches(
+    expected: Mapping[str, Tensor], state: Mapping[str, Tensor]
+) -> dict[str, list[str]]:
+    """Return descriptions of the tensors that do not fit, by type of mismatch."""
+    shapes, dtypes = [], []
+    for key, target in expected.items():
+        if key not in state:
+            continue
+        stored = state[key]
+        if stored.shape != target.shape:
+            shapes.append(f"{key}: file {_format_shape(stored)}, model {_format_shape(target)}")
+        if stored.is_floating_point() != target.is_floating_point():
+            dtypes.append(f"{key}: file {stored.dtype}, model {target.dtype}")
+    return {
+        "missing": [key for key in expected if key not in state],
+        "unexpected": [key for key in state if key not in expected],
+        "shapes": shapes,
+        "kinds": dtypes,
+    }
+
+
+def _summarize(label: str, mismatches: Sequence[str]) -> str:
+    listed = "; ".join(mismatches[:MAX_LISTED_KEYS])
+    if len(mismatches) > MAX_LISTED_KEYS:
+        listed += f"; + {len(mismatches) - MAX_LISTED_KEYS} more"
+    return f"{len(mismatches)} {label} ({listed})"
+
+
+def _format_shape(tensor: Tensor) -> str:
+    return "x".join(map(str, tensor.shape)) or "one number"

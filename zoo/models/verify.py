@@ -11,7 +11,6 @@ from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package
 from zoo.models.locate import locate, locate_backbones
 from zoo.package.golden_outputs import compare_golden, read_golden
-from zoo.package.reader import EditedPackage
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,25 +25,19 @@ class VerifyResult:
     notes: tuple[str, ...] = ()  # changes that do no harm, one line each
 
 
-def verify(
-    ref: str | os.PathLike[str], *, against: str = "manifest", deep: bool = False, **access: Any
-) -> VerifyResult:
+def verify(ref: str | os.PathLike[str], *, deep: bool = False, **access: Any) -> VerifyResult:
     """Check every byte of an entry, and with ``deep`` that its outputs have not changed.
 
     Backbones that it refers to are fetched and checked too.
 
     Args:
         ref: as for ``zoo.load``.
-        against: "manifest", or "hub" to compare also with the files that the Hub lists for that
-            commit.
         deep: build it, load it strictly, and compare the outputs for the stored input.
         **access: as for ``zoo.load``.
 
     Raises:
         ZooError: the entry does not exist, or cannot be fetched. Damage is reported, not raised.
     """
-    if against not in ("manifest", "hub"):
-        raise ValueError(f"against must be 'manifest' or 'hub', not {against!r}.")
     options = Access(**access)
     try:
         located = locate(ref, options)
@@ -52,20 +45,11 @@ def verify(
         return VerifyResult(False, "", [str(error)], 0, {})
     problems: list[str] = []
     differences: dict[str, float] = {}
-    if against == "hub":
-        from zoo.hub.upload import verify_remote
-
-        if located.repo_id is None or located.commit is None:
-            problems.append(f"{ref} does not come from the Hub.")
-        else:
-            problems += verify_remote(
-                located.repo_id, located.commit, located.package, options.token
-            )
     checked = len(located.package.manifest["files"]) + 1
     try:
         checked += len(set(locate_backbones(located.package, options).values()))
     except IntegrityError as error:
-        return VerifyResult(False, located.package.digest, [*problems, str(error)], checked, {})
+        return VerifyResult(False, located.package.digest, [str(error)], checked, {})
     if deep:
         try:
             golden, tolerance = read_golden(located.package.golden)
@@ -86,7 +70,7 @@ def verify(
                 if not value <= tolerance
             ]
     notes: tuple[str, ...] = ()
-    if isinstance(located.package, EditedPackage):
+    if located.package.edited_card is not None:
         notes = ("README.md was edited after it was published, so it differs from the manifest.",)
         checked -= 1
     return VerifyResult(not problems, located.package.digest, problems, checked, differences, notes)
