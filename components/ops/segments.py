@@ -5,9 +5,7 @@ Legend: B batch, K points, E edges, H W map size.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from functools import cache
-from importlib.util import find_spec
+from collections.abc import Sequence
 
 import torch
 from torch import Tensor
@@ -16,7 +14,6 @@ from components.ops.backend.tracing import is_traced
 from components.ops.backend.transfer import constant, indices
 from components.ops.grid import Grid, at_least_float32, axis
 from components.ops.image.isotropic import axis_scales, to_isotropic
-from registry.findings import Finding, warn
 
 _MIN_SQ_LENGTH = 1e-6  # squared length below which a segment is a point
 
@@ -135,9 +132,7 @@ def _nearest_edge(start: Tensor, end: Tensor, penalty: Tensor, x: Tensor, y: Ten
     default_direction = constant((1, 0), half)  # for segments of length zero
     direction = torch.where(half_length > _MIN_SQ_LENGTH, half / half_length, default_direction)
     ux, uy = direction.split(1, dim=-1)  # (B, E, 1)
-    if start.dtype == torch.float32 and not is_traced() and (kernel := _kernel(start.device)):
-        penalties = penalty[:, None].expand_as(half_length)
-        return kernel(torch.cat((midpoint, ux, uy, half_length, penalties), dim=-1), x, y)
+
     dx, dy = x - midpoint[..., :1], y - midpoint[..., 1:]
     terms = (dx * ux)[:, :, None], (dy * uy)[..., None], (dx * uy)[:, :, None], (dy * ux)[..., None]
     half_length, penalty = half_length[..., None], penalty[:, None, None]
@@ -156,22 +151,6 @@ def _nearest_edge(start: Tensor, end: Tensor, penalty: Tensor, x: Tensor, y: Ten
         best_code = code if best_code is None else torch.minimum(best_code, code)
     assert best_code is not None
     return (best_code & index_mask).long()
-
-
-@cache
-def _kernel(device: torch.device) -> Callable[[Tensor, Tensor, Tensor], Tensor] | None:
-    """Return Triton's search for the nearest segment, if it runs on this device."""
-    if device.type != "cuda" or find_spec("triton") is None:
-        return None
-    try:
-        from components.ops.backend.segments_triton import nearest_segment
-
-        nearest_segment(*(torch.zeros(shape, device=device) for shape in ((1, 2, 6), (2,), (2,))))
-    except Exception as error:  # no C compiler, an old GPU, a read-only cache ...
-        message = "skeletons are drawn without Triton, which failed: {error}"
-        warn(Finding("triton_failed", message, error=str(error)), stacklevel=2)
-        return None
-    return nearest_segment
 
 
 def _distance_to_edge(

@@ -120,8 +120,7 @@ def warm() -> None:
     common.warm()
     package = importlib.import_module("components")
     for module in pkgutil.walk_packages(package.__path__, "components."):
-        if not module.name.endswith("_triton"):  # for GPUs only
-            importlib.import_module(module.name)
+        importlib.import_module(module.name)
     import cv2
 
     cv2.setNumThreads(1)
