@@ -87,7 +87,7 @@ class KeypointBaselines:
         is_fit = split == "fit"
         if is_fit and batch.keypoints is None:
             return (), [], None, start
-        images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
+        images: Tensor = need(batch, "driving")
         stop = start + len(images)
         stride = _choose_stride(stop) if is_fit else 1
         kept = slice(-start % stride, None, stride)

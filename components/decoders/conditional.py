@@ -78,6 +78,6 @@ class Conditional(ImageDecoder):
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         x = need(as_encoding(self.pose_encoder(drawn)), "maps")
         if appearance is not None:
-            x = torch.cat((x, need(appearance, "image", "an image encoder")), dim=1)
+            x = torch.cat((x, need(appearance, "image")), dim=1)
         x = self.climb(x)
         return self._with_opacity((x + 1) / 2, x)

@@ -56,11 +56,10 @@ class Embedding(nn.Module):
         )
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
-        provider = "an appearance encoder such as encoders/embedding"
-        levels = need(appearance, "levels", provider)
+        levels = need(appearance, "levels")
         vector = drawn.to(levels[0].dtype)
         if self.input_channels[1]:
-            vector = torch.cat((vector, need(appearance, "image", provider)), dim=1)
+            vector = torch.cat((vector, need(appearance, "image")), dim=1)
         return at_least_float32(self.net(vector, levels)).sigmoid()
 
     def example(self, make: Example) -> tuple[Any, ...]:

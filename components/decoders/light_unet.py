@@ -64,7 +64,7 @@ class LightUNet(ImageDecoder):
         )
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
-        codes = need(appearance, "codes", "an encoder of part appearance")
+        codes = need(appearance, "codes")
         inputs = torch.cat((drawn, spread_parts(codes, drawn).to(drawn)), dim=1)
         x = F.interpolate(self.net(inputs)[0], scale_factor=2, mode="bilinear", align_corners=False)
         return torch.sigmoid(self.last(x))

@@ -79,7 +79,7 @@ class MonkeyNet(nn.Module):
         Shapes:
             1 + depth of (B, C, H / 2^i, W / 2^i), Motion -> (B, 3, H, W)
         """
-        drawn = need(motion, "drawn", "the motion (motions/monkeynet)")
+        drawn = need(motion, "drawn")
         skips = [
             torch.cat((self.deform(level, motion), self._resize_like(drawn, level)), dim=1)
             for level in features

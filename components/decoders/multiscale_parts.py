@@ -79,7 +79,7 @@ class MultiscaleParts(ImageDecoder):
         init_xavier_normal(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
-        codes = need(appearance, "codes", "an encoder of part appearance")
+        codes = need(appearance, "codes")
         codes = one_code_per_map(codes, drawn)
         x = self._encoding(drawn, codes, 0)
         for scale, stage in enumerate(self.stages, start=1):

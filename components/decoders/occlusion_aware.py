@@ -109,7 +109,7 @@ class OcclusionAware(nn.Module):
 
     def _blend_visible(self, source: Tensor, inpainted: Tensor, motion: Motion) -> Tensor:
         """Return the warped ``source`` (B, C, i, j) where it is visible, else ``inpainted``."""
-        visibility = need(motion, "visibility", "motions/dense_motion with occlusion=True")
+        visibility = need(motion, "visibility")
         mask = _resize(visibility, inpainted)
         return mask * self.deform(source, motion) + (1 - mask) * inpainted
 

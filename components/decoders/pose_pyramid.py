@@ -79,7 +79,7 @@ class PosePyramid(ImageDecoder):
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         x = need(appearance, "image", "encoders/pose_features")
-        source_drawn = need(appearance, "drawn", "an appearance encoder that needs the pose")
+        source_drawn = need(appearance, "drawn")
         for i, stage in enumerate(self.stages):
             poses = [self._select_scale(maps, i).to(x.dtype) for maps in (drawn, source_drawn)]
             x = resize(x, poses[0].shape[-2:])

@@ -72,7 +72,7 @@ class Spade(ImageDecoder):
         init_xavier(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
-        codes = need(appearance, "codes", "an encoder of part appearance")
+        codes = need(appearance, "codes")
         coarse, fine = (
             self.head(self.start(spread_parts(codes, drawn[..., ::step, ::step])), drawn)
             for step in (16, 8)

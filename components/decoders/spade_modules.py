@@ -69,7 +69,7 @@ class SpadeModules(ImageDecoder):
         init_xavier(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
-        codes = need(appearance, "codes", "an encoder of part appearance")
+        codes = need(appearance, "codes")
         step = 2 ** len(self.blocks)
         x = spread_parts(codes, drawn[..., ::step, ::step])  # nearest, as decoders/spade reduces it
         for block in self.blocks:

@@ -42,7 +42,7 @@ class HourglassAppearance(nn.Module):
         init_xavier_normal(self)
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
-        prob = need(pose.landmarks, "prob", "a bottleneck that reads maps")
+        prob = need(pose.landmarks, "prob")
         trunk = resize(need(pose.encoding, "features"), prob.shape[-2:])
         features = self.net(trunk + self.merge(prob.to(trunk.dtype)))
         return Encoding(codes=pool_parts(prob, features, "sum"))

@@ -74,7 +74,7 @@ class PartAppearance(nn.Module):
         init_xavier(self)
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
-        prob = need(pose.landmarks, "prob", "a bottleneck that reads maps")
+        prob = need(pose.landmarks, "prob")
         if self.use_pixels:
             inputs = 2 * F.interpolate(image, prob.shape[-2:], mode="area") - 1
         else:

@@ -32,10 +32,9 @@ class Alignment(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        warp = need(batch, "warp", "transforms/second_view")
-        provider = "a bottleneck that reads maps"
-        prob, view_prob = need(outputs.landmarks, "prob", provider), need(view, "prob", provider)
+        view = need(outputs, "warped_landmarks")
+        warp = need(batch, "warp")
+        prob, view_prob = need(outputs.landmarks, "prob"), need(view, "prob")
         height, width = prob.shape[-2:]
         positions = plane(height, width, like=prob)[None]
         return (

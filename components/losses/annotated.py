@@ -49,9 +49,8 @@ class Annotated(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         stages = (need(outputs, "landmarks"), *(outputs.earlier_landmarks or ()))
-        maps = [at_least_float32(need(stage, "prob", "bottlenecks/peak")) for stage in stages]
-        provider = "an annotated dataset (data.train)"
-        xy, visible = need(batch, "keypoints", provider), need(batch, "visible", provider)
+        maps = [at_least_float32(need(stage, "prob")) for stage in stages]
+        xy, visible = need(batch, "keypoints"), need(batch, "visible")
         if xy.shape[1] != maps[0].shape[1]:
             raise ValueError(
                 f"losses/annotated: {maps[0].shape[1]} landmarks, but {xy.shape[1]} annotated "

@@ -73,8 +73,8 @@ class BalancedFeatures(nn.Module):
         self.register_buffer("usual", torch.tensor(layer_scales), persistent=False)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        render = need(outputs, "render", "a pipeline with a decoder")
-        target = need(batch, "target", "the training dataset (data.train)")
+        render = need(outputs, "render")
+        target = need(batch, "target")
         with torch.no_grad():
             target_features = self.vgg.features(target)
         errors = [

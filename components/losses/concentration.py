@@ -35,8 +35,8 @@ class Concentration(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        prob = need(landmarks, "prob", "a bottleneck that reads maps")
+        landmarks = need(outputs, "landmarks")
+        prob = need(landmarks, "prob")
         _, cov = moments(prob)
         variances = cov.diagonal(dim1=-2, dim2=-1) / 4  # the image is 2 wide
         variance = isotropic_variance(variances, aspect_ratio(prob))

@@ -42,7 +42,7 @@ class Covering(nn.Module):
         self.weight, self.temperature, self.max_sq_distance = weight, temperature, max_sq_distance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
+        xy = at_least_float32(need(outputs, "landmarks").xy)
         foreground = find_foreground(batch)
         foreground = at_least_float32(F.avg_pool2d(foreground, 2))
         pixels = plane(foreground.shape[-2], foreground.shape[-1], like=xy).flatten(0, 1)

@@ -33,8 +33,7 @@ class Divergence(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        provider = "a stochastic predictor, such as predictors/learned_prior"
-        return self.weight * at_least_float32(need(outputs, "divergence", provider)).mean()
+        return self.weight * at_least_float32(need(outputs, "divergence")).mean()
 
     def example(self, make: Example) -> tuple[Any, ...]:
         return Outputs(divergence=make.uniform(4)), make.batch()

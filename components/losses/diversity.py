@@ -37,14 +37,14 @@ class Diversity(nn.Module):
             self.reads = (*self.reads, "warped_landmarks", "batch.warp")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        overlap = self._overlap(need(outputs, "landmarks", "a pipeline with landmarks"))
+        overlap = self._overlap(need(outputs, "landmarks"))
         if self._both_views:
-            view = need(outputs, "warped_landmarks", "transforms/second_view")
+            view = need(outputs, "warped_landmarks")
             overlap = overlap + self._overlap(view)
         return self.weight * overlap
 
     def _overlap(self, landmarks: Landmarks) -> Tensor:
-        prob = at_least_float32(need(landmarks, "prob", "a bottleneck that reads maps"))
+        prob = at_least_float32(need(landmarks, "prob"))
         # zero-pad incomplete patches at the right and bottom border
         pad_right, pad_bottom = (-side % self.patch for side in (prob.shape[-1], prob.shape[-2]))
         mass = F.avg_pool2d(F.pad(prob, (0, pad_right, 0, pad_bottom)), self.patch) * self.patch**2

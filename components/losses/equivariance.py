@@ -35,11 +35,10 @@ class Equivariance(nn.Module):
         self.weight, self.covariance_weight = weight, covariance_weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        warp = need(batch, "warp", "transforms/second_view")
-        provider = "a bottleneck that reads maps"
-        mean, cov = moments(need(outputs.landmarks, "prob", provider))
-        prob = need(view, "prob", provider)
+        view = need(outputs, "warped_landmarks")
+        warp = need(batch, "warp")
+        mean, cov = moments(need(outputs.landmarks, "prob"))
+        prob = need(view, "prob")
         mapped_mean, mapped_cov = mapped_moments(prob, warp.grid(*prob.shape[-2:]))
         # 1e-6 keeps the gradient of sqrt finite where both covariances are equal
         frobenius = ((cov - mapped_cov).square().sum(dim=(-2, -1)) + 1e-6).sqrt()

@@ -31,13 +31,10 @@ class EquivarianceJacobian(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        warp = need(batch, "warp", "transforms/second_view")
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        affine, view_affine = (
-            need(points, "affine", "a bottleneck that reads local maps, as bottlenecks/affine")
-            for points in (landmarks, view)
-        )
+        view = need(outputs, "warped_landmarks")
+        warp = need(batch, "warp")
+        landmarks = need(outputs, "landmarks")
+        affine, view_affine = (need(points, "affine") for points in (landmarks, view))
         mapped = product(warp.slope(at_least_float32(view.xy)), view_affine)
         difference = product(inverse(affine), mapped)
         difference = difference - torch.eye(2, dtype=difference.dtype, device=difference.device)

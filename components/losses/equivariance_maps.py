@@ -48,11 +48,9 @@ class EquivarianceMaps(nn.Module):
         self.weight = weight / (2 * math.pi * variance)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        spline = need(batch, "warp", "transforms/second_view")
-        heatmaps = self._draw_heatmaps(
-            need(outputs, "landmarks", "a pipeline with landmarks").xy.detach()
-        )
+        view = need(outputs, "warped_landmarks")
+        spline = need(batch, "warp")
+        heatmaps = self._draw_heatmaps(need(outputs, "landmarks").xy.detach())
         target = warp(heatmaps, spline.grid(self.size, self.size))
         return self.weight * F.mse_loss(self._draw_heatmaps(view.xy), target)
 

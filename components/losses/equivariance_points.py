@@ -39,11 +39,11 @@ class EquivariancePoints(nn.Module):
             self.reads = ("landmarks", "warped_landmarks")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        landmarks = need(outputs, "landmarks")
         if self.optional and batch.warp is None:
             return 0 * at_least_float32(landmarks.xy).mean()
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        warp = need(batch, "warp", "transforms/second_view")
+        view = need(outputs, "warped_landmarks")
+        warp = need(batch, "warp")
         mapped = warp(at_least_float32(view.xy))
         error = at_least_float32(landmarks.xy) - mapped
         if self.distance == "l2" and landmarks.prob is not None:  # Zhang et al.'s square pixels

@@ -33,9 +33,9 @@ class EquivarianceRegions(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        warp = need(batch, "warp", "transforms/second_view")
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        view = need(outputs, "warped_landmarks")
+        warp = need(batch, "warp")
+        landmarks = need(outputs, "landmarks")
         cov, view_cov = (at_least_float32(need(points, "cov")) for points in (landmarks, view))
         eye = torch.eye(2, dtype=cov.dtype, device=cov.device)
         jacobian = warp.slope(at_least_float32(view.xy))

@@ -33,7 +33,7 @@ class FeatureMatching(nn.Module):
         self.weights = tuple(weights)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        scores = need(outputs, "image_critic", "a pipeline with an image critic")
+        scores = need(outputs, "image_critic")
         pairs = list(zip(scores.real_features, scores.generator_features))
         if len(pairs) != len(self.weights):
             raise ValueError(

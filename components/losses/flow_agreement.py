@@ -61,8 +61,8 @@ class FlowAgreement(nn.Module):
         self.warmup = Warmup(warmup)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        points = need(outputs, "landmarks", "a pipeline with landmarks").xy.detach()
-        target_flow = at_least_float32(need(batch, "flow", "datasets/flow_pairs (data.train)"))
+        points = need(outputs, "landmarks").xy.detach()
+        target_flow = at_least_float32(need(batch, "flow"))
         predicted_flow = self._predict_flow(outputs, batch)
         size = predicted_flow.shape[-2:]
         if target_flow.shape[-2:] != size:
@@ -76,9 +76,9 @@ class FlowAgreement(nn.Module):
     def _predict_flow(self, outputs: Outputs, batch: Batch) -> Tensor:
         """Return the flow (B, 2, h, w) from the render to the source image."""
         if self.raft is not None:
-            render = need(outputs, "render", "a pipeline with a decoder")
-            return self.raft(render, need(batch, "source", "the training dataset (data.train)"))
-        motion = need(outputs, "motion", "pipelines/motion_transfer")
+            render = need(outputs, "render")
+            return self.raft(render, need(batch, "source"))
+        motion = need(outputs, "motion")
         grid = at_least_float32(motion.grid)
         height, width = grid.shape[1:3]
         # the identity of the sampler, whatever grid the landmarks use

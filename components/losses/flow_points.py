@@ -59,7 +59,7 @@ class FlowPoints(nn.Module):
         self._squared = squared
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        points = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
+        points = at_least_float32(need(outputs, "landmarks").xy)
         source_points = at_least_float32(need(outputs, "source_landmarks").xy)
         is_reliable: Tensor | bool = True
         if batch.flow is None and batch.source is not None:

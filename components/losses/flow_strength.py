@@ -35,7 +35,7 @@ class FlowStrength(nn.Module):
         self.weight, self.variance = weight, variance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        points = need(outputs, "landmarks", "a pipeline with landmarks").xy
-        flow = at_least_float32(need(batch, "flow", "datasets/flow_pairs (data.train)"))
+        points = need(outputs, "landmarks").xy
+        flow = at_least_float32(need(batch, "flow"))
         lengths = flow.norm(dim=1, keepdim=True)
         return -self.weight * sample(lengths, points, self.variance).mean()

@@ -32,6 +32,6 @@ class Frames(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         predicted = at_least_float32(need(outputs, "frames", "pipelines/next_frames"))
-        target = need(batch, "frames", "a dataset of clips (data.train)")[:, -predicted.shape[1] :]
+        target = need(batch, "frames")[:, -predicted.shape[1] :]
         error = predicted - target
         return self.weight * (error.square() if self.distance == "l2" else error.abs()).mean()

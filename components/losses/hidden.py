@@ -47,9 +47,8 @@ class Hidden(nn.Module):
         self.skip_unlabelled = skip_unlabelled
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        prob = at_least_float32(need(need(outputs, "landmarks"), "prob", "bottlenecks/peak"))
-        provider = "an annotated dataset (data.train)"
-        xy, visible = need(batch, "keypoints", provider), need(batch, "visible", provider)
+        prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
+        xy, visible = need(batch, "keypoints"), need(batch, "visible")
         if len(self.probabilities) not in (0, prob.shape[1]):
             raise ValueError(
                 f"losses/hidden: {len(self.probabilities)} probabilities, but {prob.shape[1]} "

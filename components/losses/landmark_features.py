@@ -58,9 +58,9 @@ class LandmarkFeatures(nn.Module):
         self.variance, self.weight = variance, weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        points = need(outputs, "landmarks", "a pipeline with landmarks").xy.detach()
-        render = need(outputs, "render", "a pipeline with a decoder")
-        target = need(batch, "target", "the training dataset (data.train)")
+        points = need(outputs, "landmarks").xy.detach()
+        render = need(outputs, "render")
+        target = need(batch, "target")
         total = points.new_zeros(())
         for render_features, target_features in zip(
             self.vgg.features(render), self.vgg.features(target)

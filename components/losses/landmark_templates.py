@@ -76,7 +76,7 @@ class LandmarkTemplates(nn.Module):
         )
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
+        xy = at_least_float32(need(outputs, "landmarks").xy)
         if (count := xy.shape[1]) != len(self.templates[0]):
             raise ValueError(f"the model has {count} landmarks. Set num_landmarks={count}.")
         with torch.no_grad():

@@ -50,7 +50,7 @@ class Layers(nn.Module):
         self.pos_weight = pos_weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        layers = need(outputs, "layers", "a pipeline with a compositor")
+        layers = need(outputs, "layers")
         target = need(batch, "target")
         # a pseudo-label: no gradient flows through it
         foreground = find_foreground(batch).detach()

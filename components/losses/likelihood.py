@@ -36,8 +36,8 @@ class Likelihood(StepCounter):
         self.weight, self.milestones = weight, tuple(milestones)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        render = at_least_float32(need(outputs, "render", "a pipeline with a decoder"))
-        target = need(batch, "target", "the training dataset (data.train)")
+        render = at_least_float32(need(outputs, "render"))
+        target = need(batch, "target")
         squares = (render - target).square()
         if batch.weight is not None:
             squares = squares * batch.weight

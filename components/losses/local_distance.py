@@ -37,10 +37,9 @@ class LocalDistance(nn.Module):
         self.weight, self.radius = weight, radius
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        prob = at_least_float32(need(need(outputs, "landmarks"), "prob", "bottlenecks/peak"))
-        provider = "an annotated dataset (data.train)"
-        xy = need(batch, "keypoints", provider).to(prob).nan_to_num()
-        visible, (height, width) = need(batch, "visible", provider), prob.shape[-2:]
+        prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
+        xy = need(batch, "keypoints").to(prob).nan_to_num()
+        visible, (height, width) = need(batch, "visible"), prob.shape[-2:]
         column, row = (
             to_pixel(xy[..., axis], size).round().clamp(0, size - 1).long()
             for axis, size in enumerate((width, height))

@@ -62,8 +62,8 @@ class MaskLikelihood(nn.Module):
         self.landmarks, self.weight, self.variance = landmarks, weight, variance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        prob = self._select(need(landmarks, "prob", "a bottleneck that reads maps"))
+        landmarks = need(outputs, "landmarks")
+        prob = self._select(need(landmarks, "prob"))
         xy = self._select(landmarks.xy)
         height, width = prob.shape[-2:]
         mask = need(batch, "mask", "transforms/flow_mask")

@@ -33,7 +33,7 @@ class MotionMask(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        weights = need(need(outputs, "motion"), "weights", "motions/dense_motion")
+        weights = need(need(outputs, "motion"), "weights")
         foreground = find_foreground(batch, "driving").detach()
         foreground = F.interpolate(foreground, weights.shape[-2:], mode="area")
         landmark_weight = 1 - weights[:, :1].clamp(1e-6, 1 - 1e-6)

@@ -36,9 +36,9 @@ class PartWindow(nn.Module):
         self.radius, self.threshold = radius, threshold
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        render = at_least_float32(need(outputs, "render", "a pipeline with a decoder"))
-        target = at_least_float32(need(batch, "target", "the training dataset (data.train)"))
-        xy = need(outputs, "landmarks", "a pipeline with a bottleneck").xy.detach()
+        render = at_least_float32(need(outputs, "render"))
+        target = at_least_float32(need(batch, "target"))
+        xy = need(outputs, "landmarks").xy.detach()
         height, width = render.shape[-2:]
         window = part_window(xy, height, width, self.radius, self.threshold)
         if batch.weight is not None:

@@ -169,8 +169,8 @@ class Perceptual(nn.Module):
             self.register_buffer(f"{name}_bias", bias, persistent=False)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        render = need(outputs, "render", "a pipeline with a decoder")
-        target = need(batch, "target", "the training dataset (data.train)")
+        render = need(outputs, "render")
+        target = need(batch, "target")
         return self.weight * self.compare(render, target, batch.weight)
 
     def compare(self, image: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:

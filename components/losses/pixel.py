@@ -39,8 +39,8 @@ class Pixel(nn.Module):
         self.output_key, self.weight, self.reads = output_key, weight, (output_key, "batch.target")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        image = need(outputs, self.output_key, "a pipeline with a decoder")
-        target = need(batch, "target", "the training dataset (data.train)")
+        image = need(outputs, self.output_key)
+        target = need(batch, "target")
         error = at_least_float32(image) - target
         errors = (error if factor == 1 else F.avg_pool2d(error, factor) for factor in self.pooling)
         means = [(e.abs() if self.distance == "l1" else e.square()).mean() for e in errors]

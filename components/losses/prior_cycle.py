@@ -27,5 +27,5 @@ class PriorCycle(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        cycle = need(outputs, "prior_cycle", "a reconstruction pipeline with prior_cycle=True")
+        cycle = need(outputs, "prior_cycle")
         return self.weight * at_least_float32(cycle - need(outputs, "prior_drawn")).abs().mean()

@@ -29,7 +29,7 @@ class PriorPoints(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        predicted = need(outputs, "prior_landmarks", "a pipeline given data.prior")
+        predicted = need(outputs, "prior_landmarks")
         poses = need(batch, "poses")
         if predicted.xy.shape != poses.shape:
             raise ValueError(

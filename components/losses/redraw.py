@@ -26,6 +26,6 @@ class Redraw(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        redrawn = need(outputs, "redrawn", "a reconstruction pipeline with isolate_bottleneck=True")
+        redrawn = need(outputs, "redrawn")
         difference = at_least_float32(redrawn - need(outputs, "pose_image").detach())
         return self.weight * difference.square().mean()

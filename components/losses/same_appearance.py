@@ -35,8 +35,8 @@ class SameAppearance(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        appearance = need(outputs, "appearance", "a pipeline with an appearance encoder")
-        maps = at_least_float32(need(appearance, "image", "an encoder of maps"))
+        appearance = need(outputs, "appearance")
+        maps = at_least_float32(need(appearance, "image"))
         half = len(maps) // 2
         return self.weight * (maps[:half] - maps[half : 2 * half]).square().sum(dim=1).mean()
 

@@ -37,7 +37,7 @@ class Separation(nn.Module):
         self.weight, self.bandwidth = weight, bandwidth
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        landmarks = need(outputs, "landmarks")
         xy = at_least_float32(landmarks.xy)
         if landmarks.prob is not None:
             xy = xy * constant(axis_scales(aspect_ratio(landmarks.prob)), xy)

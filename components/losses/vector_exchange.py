@@ -46,9 +46,9 @@ class VectorExchange(nn.Module):
         self.weight, self.power, self.stride = weight, power, stride
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        view = need(outputs, "warped_landmarks", "transforms/second_view")
-        warp = need(batch, "warp", "transforms/second_view")
-        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        view = need(outputs, "warped_landmarks")
+        warp = need(batch, "warp")
+        landmarks = need(outputs, "landmarks")
         descriptors = at_least_float32(need(landmarks, "descriptors"))
         height, width = descriptors.shape[-2:]
         strided = (..., slice(None, None, self.stride), slice(None, None, self.stride))

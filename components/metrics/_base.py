@@ -35,7 +35,7 @@ def get_landmarks(outputs: Outputs) -> Landmarks:
     Raises:
         ValueError: a position is not finite.
     """
-    landmarks: Landmarks = need(outputs, "landmarks", "a pipeline with a bottleneck")
+    landmarks: Landmarks = need(outputs, "landmarks")
     invalid = ~landmarks.xy.isfinite().all(dim=-1).all(dim=0)
     if invalid.any():  # skipping such frames would improve the score
         raise ValueError(
@@ -92,7 +92,7 @@ class StillBaseline:
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one static landmark at the image centre."""
-        images = need(batch, "driving", "the dataset (data.test)")
+        images = need(batch, "driving")
         return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
 
@@ -138,8 +138,8 @@ class ImageScore:
             images = outputs.frames
             targets = need(batch, "frames", "a dataset of clips (data.test)")[:, self.num_context :]
         else:
-            images = need(outputs, "render", "a pipeline with a decoder")[:, None]
-            targets = need(batch, "target", "the dataset (data.test)")[:, None]
+            images = need(outputs, "render")[:, None]
+            targets = need(batch, "target")[:, None]
         forecasts = [images, *outputs.extra.get("samples", images[:, :0]).unbind(1)]
         scores = np.stack([self._score_frames(forecast, targets) for forecast in forecasts])
         self.scores.append(scores.mean(axis=0))
@@ -249,7 +249,7 @@ class KeypointScore:
             )
             eye_distance = np.linalg.norm(scales * (first_eye - second_eye), axis=-1, keepdims=True)
             return 200 * scales / np.where(eye_distance >= _MIN_EYE_DISTANCE, eye_distance, np.nan)
-        return to_numpy(need(batch, "size", "every dataset here (data.test)"))
+        return to_numpy(need(batch, "size"))
 
     def frame_scores(self, points: Array) -> Array:
         """Return the score (N,) of each frame; NaN if it has no annotation or is not measurable.

@@ -41,8 +41,7 @@ class Containment:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
         mask = to_float64(_get_mask(batch))
-        provider = "a bottleneck that reads probability maps"
-        prob = to_float64(need(get_landmarks(outputs), "prob", provider))
+        prob = to_float64(need(get_landmarks(outputs), "prob"))
         height, width = prob.shape[-2:]
         masses = (prob * F.adaptive_avg_pool2d(mask, (height, width))).sum(dim=(2, 3))
         self.masses.append(100 * to_numpy(masses))

@@ -55,7 +55,7 @@ class Equivariance(StillBaseline):
 
     def view(self, batch: Batch) -> Batch:
         """Add the images under a warp that depends on their names alone."""
-        images = need(batch, "driving", "the dataset (data.test)")
+        images = need(batch, "driving")
         seeds = torch.tensor([crc32(name.encode()) for name in item_names(batch, len(images))])
         random = ItemRandom(seeds, 5, images.device)
         angle = random.uniform(-MAX_ROTATION_RAD, MAX_ROTATION_RAD)

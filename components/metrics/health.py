@@ -73,7 +73,7 @@ class Health(StillBaseline):
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; driving, name and, if there is one, source."""
-        images = to_grayscale(need(batch, "driving", "the dataset (data.test)"))
+        images = to_grayscale(need(batch, "driving"))
         sources = images if batch.source is None else to_grayscale(batch.source)
         self.landmarks.append(to_numpy(get_landmarks(outputs).xy))
         self.images += list(images)

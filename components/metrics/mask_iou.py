@@ -49,8 +49,8 @@ class MaskIou:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of the test set."""
         target = need(batch, "mask", "a dataset with foreground masks (data.test)") > 0.5
-        layers = need(outputs, "layers", "a pipeline with a compositor")
-        mask = to_float64(need(layers, "mask", "a compositor with a mask (compositors/mask_blend)"))
+        layers = need(outputs, "layers")
+        mask = to_float64(need(layers, "mask"))
         predicted, target = mask > 0.5, target.to(mask.device)
         intersection, union = (
             region.sum(dim=(1, 2, 3)) for region in (predicted & target, predicted | target)
@@ -62,7 +62,7 @@ class MaskIou:
 
     def guess(self, batch: Batch) -> Outputs:
         """Predict the mean mask of ``data.fit`` for any image."""
-        image = need(batch, "driving", "the dataset (data.test)")
+        image = need(batch, "driving")
         mask = (self.mask_sum / self.count).expand(len(image), -1, -1, -1)
         return Outputs(layers=Layers(foreground=image, background=image, mask=mask))
 

@@ -40,8 +40,8 @@ class MovingRegion:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: render; source, target, name."""
-        render = to_float64(need(outputs, "render", "a pipeline with a decoder")).clamp(0, 1)
-        source, target = (to_float64(need(batch, k, "a dataset of pairs")) for k in PAIR_FIELDS)
+        render = to_float64(need(outputs, "render")).clamp(0, 1)
+        source, target = (to_float64(need(batch, k)) for k in PAIR_FIELDS)
         moving = (source - target).abs().amax(dim=1) > FOREGROUND_THRESHOLD / 255
         errors = [
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))

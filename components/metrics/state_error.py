@@ -38,10 +38,9 @@ class StateError:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
-        provider = "a pipeline that forecasts (pipelines/forecast)"
         predicted, target = (
-            need(outputs, "states", provider),
-            need(outputs, "true_states", provider),
+            need(outputs, "states"),
+            need(outputs, "true_states"),
         )
         offsets = to_numpy(predicted[..., :2]) - to_numpy(target[..., :2])
         distance = offset_lengths(offsets, 100 * isotropic_scales(batch))

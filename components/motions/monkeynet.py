@@ -100,7 +100,7 @@ class MonkeyNet(nn.Module):
         return Motion(grid=identity + flow, weights=weights, drawn=drawn)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        cov = 2 * need(landmarks, "cov", "a bottleneck such as bottlenecks/monkeynet")
+        cov = 2 * need(landmarks, "cov")
         height, width = like.shape[-2:]
         maps = draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
         return normalise(maps, self.normaliser)

@@ -127,7 +127,7 @@ class Forecast(RenderingMixin, BasePipeline):
         """Return the true states (B, train_context + steps, K, S) of a training batch."""
         states = batch.states
         if states is None:
-            states = self.read(need(batch, "frames", "a dataset of clips (data.train)"))
+            states = self.read(need(batch, "frames"))
         clip_length = self.train_context + self.steps
         if states.shape[1] < clip_length:
             raise ValueError(

@@ -93,7 +93,7 @@ class FrozenFeatures(Detector):
 
     def forward(self, batch: Batch) -> Outputs:
         """Detect the landmarks of the views from :meth:`prepare`, or of any other images."""
-        pixels = need(batch, "driving", "the training dataset (data.train)")
+        pixels = need(batch, "driving")
         if "features" in batch.extra:
             features = batch.extra["features"].movedim(-1, 1)
         else:
@@ -149,12 +149,11 @@ class FrozenFeatures(Detector):
                 self.teacher, image, spline, dataset.flip_pairs, self.max_disagreement
             )
         images: Tensor = need(batch, "driving")
-        provider = "an annotated dataset (data.train)"
         arrays = {
             "target": (255 * F.avg_pool2d(images, 2)).round().clamp(0, 255).byte().movedim(1, -1),
             "features": self.encoder.features(images).half().movedim(1, -1),
-            "keypoints": need(batch, "keypoints", provider),
-            "visible": need(batch, "visible", provider),
+            "keypoints": need(batch, "keypoints"),
+            "visible": need(batch, "visible"),
         }
         kept = {"name": item["name"], **select_extra(item)}
         return [

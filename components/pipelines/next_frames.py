@@ -59,7 +59,7 @@ class NextFrames(BasePipeline):
 
     def forward(self, batch: Batch) -> Outputs:
         """Predict every next frame of a clip."""
-        clip = need(batch, "frames", "a dataset of clips (data.train)")
+        clip = need(batch, "frames")
         predictor = conditioned(self.predictor, batch)
         predicted = predictor(clip, 0)
         outputs: dict[str, Any] = {"divergence": self.predictor.divergence}

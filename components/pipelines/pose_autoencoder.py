@@ -32,7 +32,7 @@ class PoseAutoencoder(nn.Module):
 
     def forward(self, batch: Batch) -> Outputs:
         """Rasterize the prior poses and regress their landmarks."""
-        poses = need(batch, "poses", "the pose prior (data.prior)")
+        poses = need(batch, "poses")
         drawn = self.rasterizer(Landmarks(xy=poses))
         return Outputs(prior_drawn=drawn, prior_landmarks=self.bottleneck(drawn))
 

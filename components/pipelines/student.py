@@ -37,7 +37,7 @@ ComputeMaps = Callable[[Tensor], Sequence[Tensor]]
 
 def _mean_score(landmarks: Landmarks) -> Tensor:
     """Return the mean score (B,) of each image's landmarks."""
-    score: Tensor = need(landmarks, "score", "bottlenecks/peak")
+    score: Tensor = need(landmarks, "score")
     return score.mean(dim=1)
 
 

@@ -67,7 +67,7 @@ class Svg(nn.Module):
     def _encode(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
         """Return the vectors of frames as points (B, T, D / 2, 2), and their larger maps."""
         encoding, shape = as_encoding(self.encoder(frames.flatten(0, 1))), frames.shape[:2]
-        levels = need(encoding, "levels", "encoders/embedding")
+        levels = need(encoding, "levels")
         return need(encoding, "maps").view(*shape, -1, 2), [x.unflatten(0, shape) for x in levels]
 
     def _decode(self, states: Tensor, levels: list[Tensor]) -> Tensor:

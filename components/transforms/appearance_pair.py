@@ -38,8 +38,8 @@ class AppearancePair:
         self.ranges = (contrast, brightness, saturation, hue)
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        driving = need(batch, "driving", "the training dataset (data.train)")
-        source = need(batch, "source", "the training dataset (data.train)")
+        driving = need(batch, "driving")
+        source = need(batch, "source")
         randoms = [ItemRandom(seeds, stream, driving.device) for stream in (5, 6, 7)]
         pose_jitter, appearance_jitter, view_jitter = (
             [random.uniform(-r, r, 1, 1, 1) for r in self.ranges] for random in randoms

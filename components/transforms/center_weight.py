@@ -38,7 +38,7 @@ class CenterWeight:
         self.deviation = deviation
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        target = need(batch, "target", "the training dataset (data.train)")
+        target = need(batch, "target")
         height, width = target.shape[-2:]
         sq_distance = plane(height, width, like=target).square().sum(dim=-1)
         weight = torch.exp(-sq_distance / (2 * self.deviation**2))

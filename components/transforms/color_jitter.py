@@ -48,7 +48,7 @@ class ColorJitter:
         self._second_view = second_view
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        image = need(batch, "driving", "the training dataset (data.train)")
+        image = need(batch, "driving")
         random = ItemRandom(seeds, 3, image.device)
         draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
         if self._second_view:
@@ -58,7 +58,7 @@ class ColorJitter:
         driving, target = jitter(image, draw), image if batch.target is None else batch.target
         if not self.pair:
             return replace(batch, driving=driving, target=target)
-        source = need(batch, "source", "the training dataset (data.train)")
+        source = need(batch, "source")
         scene, source_scene = batch.scene, batch.source_scene
         return replace(
             batch,

@@ -35,8 +35,8 @@ class DifferenceTarget:
     subtracts_background = True
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        driving = need(batch, "driving", "the training dataset (data.train)")
-        source = need(batch, "source", "the training dataset (data.train)")
+        driving = need(batch, "driving")
+        source = need(batch, "source")
         moving = keep_on_subject(difference(source, driving), batch)
         return replace(batch, target=moving.expand(-1, 3, -1, -1))
 

@@ -29,7 +29,7 @@ class EdgeWeight:
     fills = ("weight",)
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        target = need(batch, "target", "the training dataset (data.train)")
+        target = need(batch, "target")
         weight_x, weight_y = (
             self._ramp_1d(size, target) for size in (target.shape[-1], target.shape[-2])
         )

@@ -45,8 +45,7 @@ class FlipPair:
         self.time, self.flip_pairs = time, flip_pairs
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        provider = "the training dataset (data.train)"
-        driving, source = need(batch, "driving", provider), need(batch, "source", provider)
+        driving, source = need(batch, "driving"), need(batch, "source")
         target = driving if batch.target is None else batch.target
         unswappable = [name for name in DRIVING_ONLY_FIELDS if getattr(batch, name) is not None]
         if target is not driving:

@@ -38,7 +38,7 @@ class FlowMask:
         self.full_speed = full_speed
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        flow = need(batch, "flow", "datasets/flow_pairs (data.train)")
+        flow = need(batch, "flow")
         difference = (need(batch, "driving") - need(batch, "source")).abs().mean(1, keepdim=True)
         speed = flow.square().sum(dim=1, keepdim=True).sqrt() / self.full_speed
         mask = enlarge(speed.clamp_max(1), difference.shape[-2:])

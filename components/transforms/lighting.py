@@ -56,7 +56,7 @@ class Lighting:
         self.invert = invert
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        image = need(batch, "driving", "the training dataset (data.train)")
+        image = need(batch, "driving")
         random, size = ItemRandom(seeds, 37, image.device), image.shape[-2:]
         gamma, log_gain, offset = (
             random.uniform(-limit, limit, 1, 1, 1) for limit in (self.gamma, self.gain, self.offset)

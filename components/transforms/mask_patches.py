@@ -42,7 +42,7 @@ class MaskPatches:
         self.input_key, self.cells, self.mask_ratio = input_key, cells, mask_ratio
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        source = need(batch, self.input_key, "the training dataset (data.train)")
+        source = need(batch, self.input_key)
         draws = ItemRandom(seeds, 9, source.device).uniform(0, 1, 1, self.cells, self.cells)
         keep_mask = F.interpolate((draws > self.mask_ratio).to(source), size=source.shape[-2:])
         # grey is 0 for a network that maps images to [-1, 1]

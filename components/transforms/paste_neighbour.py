@@ -50,9 +50,8 @@ class PasteNeighbour:
         self.rotation, self.radius = rotation, radius
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        provider = "an annotated dataset (data.train)"
-        images, visible = need(batch, "driving", provider), need(batch, "visible", provider)
-        subject = self._mask(need(batch, "keypoints", provider), visible > 0, images)
+        images, visible = need(batch, "driving"), need(batch, "visible")
+        subject = self._mask(need(batch, "keypoints"), visible > 0, images)
         random = ItemRandom(seeds, 31, images.device)
         offset = torch.polar(
             random.uniform(*self.distance, 1, 1), random.uniform(0, math.tau, 1, 1)

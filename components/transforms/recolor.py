@@ -37,7 +37,7 @@ class Recolor:
         self.strength = strength
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        image = need(batch, "driving", "the training dataset (data.train)")
+        image = need(batch, "driving")
         random = ItemRandom(seeds, STREAM, image.device)
         frequencies = FREQUENCY * random.normal(NUM_WAVES, 3)
         phases = random.uniform(0, 2 * math.pi, NUM_WAVES, 1)

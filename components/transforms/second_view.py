@@ -47,7 +47,7 @@ class SecondView:
         self.padding, self.grid, self.align_corners = padding, grid, align_corners
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        image = need(batch, "driving", "the training dataset (data.train)")
+        image = need(batch, "driving")
         drawn = self.driving_warp(seeds, 4, image.device)
         spline = match_aspect(drawn, image)
         height, width = image.shape[-2:]

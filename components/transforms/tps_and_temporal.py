@@ -35,8 +35,7 @@ class TpsAndTemporal:
         self.source_warp = source_warp
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        provider = "the training dataset (data.train)"
-        driving, source = need(batch, "driving", provider), need(batch, "source", provider)
+        driving, source = need(batch, "driving"), need(batch, "source")
         # the target, because driving may be jittered
         image = driving if batch.target is None else batch.target
         spline = match_aspect(self.source_warp(seeds, 2, image.device), image)

@@ -45,8 +45,8 @@ class TpsPair:
         self.chained = chained
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        image = need(batch, "driving", "the training dataset (data.train)")
-        source = need(batch, "source", "the training dataset (data.train)")
+        image = need(batch, "driving")
+        source = need(batch, "source")
         spline = driving_spline = None
         flow = batch.flow
         if self.driving_warp is not None:
@@ -90,7 +90,7 @@ def warp_driving(batch: Batch, spline: ImageSpline) -> Batch:
 
     Flow and a second view, which no longer match the driving image, are dropped.
     """
-    driving = need(batch, "driving", "the training dataset (data.train)")
+    driving = need(batch, "driving")
     grid = spline.grid(*driving.shape[-2:])
     target_is_driving = batch.target is driving
     updates: dict[str, Any] = {"driving": warp(driving, grid, padding="border")}
