@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from torch import Tensor
 
@@ -13,6 +13,7 @@ from registry.roles import TRANSFORMS
 
 
 @TRANSFORMS.register_module("transforms/appearance_pair")
+@dataclass(kw_only=True, eq=False)
 class AppearancePair:
     """Jitter driving by one draw, source and target by another, ``warped`` by a third.
 
@@ -27,22 +28,18 @@ class AppearancePair:
     Differs: values are clipped to [0, 1] after each step, not only at the end
     """
 
-    def __init__(
-        self,
-        *,
-        contrast: float = 0.5,
-        brightness: float = 0.3,
-        saturation: float = 0.1,
-        hue: float = 0.3,
-    ) -> None:
-        self.ranges = (contrast, brightness, saturation, hue)
+    contrast: float = 0.5
+    brightness: float = 0.3
+    saturation: float = 0.1
+    hue: float = 0.3
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         driving = need(batch, "driving")
         source = need(batch, "source")
+        ranges = self.contrast, self.brightness, self.saturation, self.hue
         randoms = [ItemRandom(seeds, stream, driving.device) for stream in (5, 6, 7)]
         pose_jitter, appearance_jitter, view_jitter = (
-            [random.uniform(-r, r, 1, 1, 1) for r in self.ranges] for random in randoms
+            [random.uniform(-r, r, 1, 1, 1) for r in ranges] for random in randoms
         )
         return replace(
             batch,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import torch
 from torch import Tensor
@@ -17,6 +17,7 @@ CHANNEL_HUES = (0, 1 / 3, 2 / 3)  # of red, green and blue, in turns
 
 
 @TRANSFORMS.register_module("transforms/color_jitter")
+@dataclass(kw_only=True, eq=False)
 class ColorJitter:
     """Brightness, contrast, saturation and hue of ``driving``; target and source stay as they are.
 
@@ -33,27 +34,21 @@ class ColorJitter:
     Differs: always in this order; torchvision and FOMM shuffle the four
     """
 
-    def __init__(
-        self,
-        *,
-        brightness: float = 0.4,
-        contrast: float = 0.4,
-        saturation: float = 0.4,
-        hue: float = 0.3,
-        pair: bool = False,
-        second_view: bool = False,
-    ) -> None:
-        self.ranges = (brightness, contrast, saturation, hue)
-        self.pair = pair
-        self._second_view = second_view
+    brightness: float = 0.4
+    contrast: float = 0.4
+    saturation: float = 0.4
+    hue: float = 0.3
+    pair: bool = False
+    second_view: bool = False
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving")
         random = ItemRandom(seeds, 3, image.device)
-        draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
-        if self._second_view:
+        ranges = self.brightness, self.contrast, self.saturation, self.hue
+        draw = [random.uniform(-r, r, 1, 1, 1) for r in ranges]
+        if self.second_view:
             view = need(batch, "warped", "an earlier transforms/second_view")
-            view_draw = [random.uniform(-r, r, 1, 1, 1) for r in self.ranges]
+            view_draw = [random.uniform(-r, r, 1, 1, 1) for r in ranges]
             batch = replace(batch, warped=jitter(view, view_draw))
         driving, target = jitter(image, draw), image if batch.target is None else batch.target
         if not self.pair:

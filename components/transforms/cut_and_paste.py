@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import torch
 from torch import Tensor
@@ -28,6 +28,7 @@ MIN_BORDER_PIXELS = 3  # of a subject that the left or right side of its frame c
 
 
 @TRANSFORMS.register_module("transforms/cut_and_paste")
+@dataclass(kw_only=True, eq=False)
 class CutAndPaste:
     """Cut out the subject, and move both frames by the same random map.
 
@@ -53,19 +54,12 @@ class CutAndPaste:
     fills = ("cutouts",)
     subtracts_background = True
 
-    def __init__(
-        self,
-        *,
-        paste: float = 0.6,
-        scale: float = 0.25,
-        flip: bool = True,
-        shadow: float = 0.0,
-        tint: float = 0.25,
-        cropped: bool = False,
-    ) -> None:
-        self.paste, self.scale, self.flip, self.tint = paste, scale, flip, tint
-        self.shadow = shadow
-        self._cropped = cropped
+    paste: float = 0.6
+    scale: float = 0.25
+    flip: bool = True
+    shadow: float = 0.0
+    tint: float = 0.25
+    cropped: bool = False
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         provider = "datasets/backgrounds, or datasets/frames with scene=True (data.train)"
@@ -97,11 +91,11 @@ class CutAndPaste:
         gain = torch.minimum(log_gain.exp(), limit)
         source, driving = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
         target = driving
-        if self._cropped or batch.finder_mask is not None:
+        if self.cropped or batch.finder_mask is not None:
             # The background has moved, and a render can only have that of the source.
             scene = warp(scenes.chunk(2)[0], grid.chunk(2)[0], padding="border")
             is_kept = torch.maximum(mask + shadow, is_pasted[:, None, None, None]).chunk(2)[1]
-            if batch.finder_mask is not None and not self._cropped:
+            if batch.finder_mask is not None and not self.cropped:
                 is_kept = torch.maximum(is_kept, batch.finder_mask < 0)
             target = torch.lerp((scene * gain + offset).clamp(0, 1), driving, is_kept)
         cutout = Cutout(
@@ -127,7 +121,7 @@ class CutAndPaste:
         height = _twice(random.uniform(-0.8 * self.scale, 1.2 * self.scale).exp())
         width = height * _twice(random.uniform(-STRETCH, STRETCH).exp())
         direction = _twice(torch.where(random.uniform(0, 1) < 0.5 * self.flip, -1.0, 1.0))
-        limits = MAX_CROP_SHIFT if self._cropped else MAX_SHIFT
+        limits = MAX_CROP_SHIFT if self.cropped else MAX_SHIFT
         left, top = (_twice(random.uniform(-limit, limit)) for limit in limits)
 
         # a subject that its frame has cut must stay at the border, or the cut would show
@@ -138,7 +132,7 @@ class CutAndPaste:
         place = torch.cat(
             [random.uniform(-1, 1).sign() * random.uniform(0.85, 1.15) for _ in LEAVE]
         )
-        if not self._cropped:
+        if not self.cropped:
             left = torch.where(leaves & is_pasted & is_whole, centre - width * place, left)
         return _grid(x, y, direction * width, height, left, top), direction[:, None, None, None] < 0
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import torch
 from torch import Tensor
@@ -19,6 +19,7 @@ DRIVING_ONLY_FIELDS = ("mask", "weight", "keypoints", "flow")
 
 
 @TRANSFORMS.register_module("transforms/flip_pair")
+@dataclass(kw_only=True, eq=False)
 class FlipPair:
     """Exchange source and driving with probability 1/2, else mirror both with probability 1/2.
 
@@ -39,10 +40,8 @@ class FlipPair:
     Differs: none from FOMM's official code; the paper does not mention it
     """
 
-    def __init__(
-        self, *, time: bool = True, flip_pairs: Sequence[Sequence[int]] | None = None
-    ) -> None:
-        self.time, self.flip_pairs = time, flip_pairs
+    time: bool = True
+    flip_pairs: Sequence[Sequence[int]] | None = None
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         driving, source = need(batch, "driving"), need(batch, "source")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import torch
 from torch import Tensor
@@ -17,6 +17,7 @@ BLUR_STD_PX = (0.3, 1.0)
 
 
 @TRANSFORMS.register_module("transforms/lighting")
+@dataclass(kw_only=True, eq=False)
 class Lighting:
     """Change saturation, gamma, gain, sharpness and black level of the driving image; add noise.
 
@@ -38,22 +39,15 @@ class Lighting:
     Source: none
     """
 
-    def __init__(
-        self,
-        *,
-        gamma: float = 0.5,
-        gain: float = 0.25,
-        offset: float = 0.08,
-        saturation: tuple[float, float] = (1.0, 1.0),
-        color: float = 0.0,
-        shadow: float = 0.0,
-        blur: float = 0.0,
-        noise: float = 0.0,
-        invert: float = 0.0,
-    ) -> None:
-        self.gamma, self.gain, self.offset, self.saturation = gamma, gain, offset, saturation
-        self.color, self.shadow, self.blur, self.noise = color, shadow, blur, noise
-        self.invert = invert
+    gamma: float = 0.5
+    gain: float = 0.25
+    offset: float = 0.08
+    saturation: tuple[float, float] = (1.0, 1.0)
+    color: float = 0.0
+    shadow: float = 0.0
+    blur: float = 0.0
+    noise: float = 0.0
+    invert: float = 0.0
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving")

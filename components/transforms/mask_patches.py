@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Literal
 
 import torch
@@ -15,6 +15,7 @@ from registry.roles import TRANSFORMS
 
 
 @TRANSFORMS.register_module("transforms/mask_patches")
+@dataclass(kw_only=True, eq=False)
 class MaskPatches:
     """Fill most patches of the source with grey, with a new mask in every step.
 
@@ -32,14 +33,9 @@ class MaskPatches:
     Source: autolink sec 3
     """
 
-    def __init__(
-        self,
-        *,
-        input_key: Literal["source", "driving"] = "source",
-        cells: int = 16,
-        mask_ratio: float = 0.8,
-    ) -> None:
-        self.input_key, self.cells, self.mask_ratio = input_key, cells, mask_ratio
+    input_key: Literal["source", "driving"] = "source"
+    cells: int = 16
+    mask_ratio: float = 0.8
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         source = need(batch, self.input_key)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import torch
 from torch import Tensor
@@ -20,6 +20,7 @@ CONFUSION = (0.016, 0.064)  # deviation of x and y of a landmark when most of th
 
 
 @TRANSFORMS.register_module("transforms/move_states")
+@dataclass(kw_only=True, eq=False)
 class MoveStates:
     """Scale and shift ``scored`` states, so that a predictor cannot learn its few clips by heart.
 
@@ -38,10 +39,10 @@ class MoveStates:
     Source: none
     """
 
-    def __init__(
-        self, *, context: int = 10, scale: float = 0.2, jitter: float = 0.1, enter: float = 0.5
-    ) -> None:
-        self.context, self.scale, self.jitter, self.enter = context, scale, jitter, enter
+    context: int = 10
+    scale: float = 0.2
+    jitter: float = 0.1
+    enter: float = 0.5
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         if batch.states is None or batch.states.shape[-1] != 6:

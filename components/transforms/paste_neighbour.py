@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import torch
 from torch import Tensor
@@ -20,6 +20,7 @@ FLOOR_CONTRAST = 0.4  # of the copy's; a pixel of the subject's region with less
 
 
 @TRANSFORMS.register_module("transforms/paste_neighbour")
+@dataclass(kw_only=True, eq=False)
 class PasteNeighbour:
     """Paste a moved and rotated copy of the subject into the driving image, behind the subject.
 
@@ -38,16 +39,10 @@ class PasteNeighbour:
     Source: none; after Ghiasi et al. 2021, "Simple Copy-Paste"
     """
 
-    def __init__(
-        self,
-        *,
-        probability: float = 0.5,
-        distance: tuple[float, float] = (0.3, 1.1),
-        rotation: float = 180.0,
-        radius: float = 0.17,
-    ) -> None:
-        self.probability, self.distance = probability, distance
-        self.rotation, self.radius = rotation, radius
+    probability: float = 0.5
+    distance: tuple[float, float] = (0.3, 1.1)
+    rotation: float = 180.0
+    radius: float = 0.17
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         images, visible = need(batch, "driving"), need(batch, "visible")

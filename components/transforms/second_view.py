@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from torch import Tensor
@@ -17,6 +17,7 @@ from registry.roles import TRANSFORMS
 
 
 @TRANSFORMS.register_module("transforms/second_view")
+@dataclass(kw_only=True, eq=False)
 class SecondView:
     """Set ``warped``, the driving image under one spline per item, and ``warp``, that spline.
 
@@ -35,16 +36,10 @@ class SecondView:
 
     fills = ("warped", "warp")
 
-    def __init__(
-        self,
-        *,
-        driving_warp: Warp,
-        padding: Literal["border", "reflection"] = "border",
-        grid: Grid = "half_pixel",
-        align_corners: bool = False,
-    ) -> None:
-        self.driving_warp = driving_warp
-        self.padding, self.grid, self.align_corners = padding, grid, align_corners
+    driving_warp: Warp
+    padding: Literal["border", "reflection"] = "border"
+    grid: Grid = "half_pixel"
+    align_corners: bool = False
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from torch import Tensor
@@ -16,6 +16,7 @@ from registry.roles import TRANSFORMS
 
 
 @TRANSFORMS.register_module("transforms/tps_pair")
+@dataclass(kw_only=True, eq=False)
 class TpsPair:
     """Warp driving (with all that belongs to it) and source, each with its own spline.
 
@@ -34,15 +35,9 @@ class TpsPair:
         become invisible
     """
 
-    def __init__(
-        self,
-        *,
-        source_warp: Warp | None = None,
-        driving_warp: Warp | None = None,
-        chained: bool = False,
-    ) -> None:
-        self.source_warp, self.driving_warp = source_warp, driving_warp
-        self.chained = chained
+    source_warp: Warp | None = None
+    driving_warp: Warp | None = None
+    chained: bool = False
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass
 
 import torch
 from torch import Tensor
@@ -14,6 +15,7 @@ from registry.roles import WARPS
 
 
 @WARPS.register_module("warps/tps_gaussian")
+@dataclass(kw_only=True, eq=False)
 class TpsGaussian:
     """10 x 10 control points: coefficients N(0, warp_sd[0]), a random half also N(0, warp_sd[1]).
 
@@ -33,17 +35,11 @@ class TpsGaussian:
         by 0.36 if it samples with torch's later default, align_corners=False
     """
 
-    def __init__(
-        self,
-        *,
-        rotation_sd: float = 5.0,
-        scale_sd: float = 0.05,
-        translation_sd: float = 0.05,
-        warp_sd: tuple[float, float] = (0.0005, 0.005),
-        canvas: float = 2.0,
-    ) -> None:
-        self.rotation_sd, self.scale_sd, self.translation_sd = rotation_sd, scale_sd, translation_sd
-        self.warp_sd, self.canvas = warp_sd, canvas
+    rotation_sd: float = 5.0
+    scale_sd: float = 0.05
+    translation_sd: float = 0.05
+    warp_sd: tuple[float, float] = (0.0005, 0.005)
+    canvas: float = 2.0
 
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         random = ItemRandom(seeds, stream, device)

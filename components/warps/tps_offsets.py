@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass
 
 import torch
 from torch import Tensor
@@ -14,6 +15,7 @@ from registry.roles import WARPS
 
 
 @WARPS.register_module("warps/tps_offsets")
+@dataclass(kw_only=True, eq=False)
 class TpsOffsets:
     """7 x 7 control points with Gaussian offsets; rotation, scale and translation of the whole.
 
@@ -29,16 +31,10 @@ class TpsOffsets:
     Differs: the bending is added to the similarity; the official code applies one after the other
     """
 
-    def __init__(
-        self,
-        *,
-        offset_sd: float = 0.1,
-        rotation_sd: float = 10.0,
-        scale_sd: float = math.log(1.25),
-        translation: float = 0.3,
-    ) -> None:
-        self.offset_sd, self.rotation_sd = offset_sd, rotation_sd
-        self.scale_sd, self.translation = scale_sd, translation
+    offset_sd: float = 0.1
+    rotation_sd: float = 10.0
+    scale_sd: float = math.log(1.25)
+    translation: float = 0.3
 
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         random = ItemRandom(seeds, stream, device)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 import torch
 from torch import Tensor
 
@@ -12,6 +14,7 @@ from registry.roles import WARPS
 
 
 @WARPS.register_module("warps/tps_solved")
+@dataclass(kw_only=True, eq=False)
 class TpsSolved:
     """Four outer and four inner points: displaced, scaled about a point, rotated about another.
 
@@ -27,16 +30,10 @@ class TpsSolved:
     Differs: the control points themselves are not jittered: a batch shares one linear system
     """
 
-    def __init__(
-        self,
-        *,
-        displacement: float = 0.05,
-        scale: float = 0.8,
-        rotation: float = 0.1,
-        offset: float = 0.15,
-    ) -> None:
-        self.displacement, self.scale = displacement, scale
-        self.rotation, self.offset = rotation, offset
+    displacement: float = 0.05
+    scale: float = 0.8
+    rotation: float = 0.1
+    offset: float = 0.15
 
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         random = ItemRandom(seeds, stream, device)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass
 
 import torch
 from torch import Tensor
@@ -14,6 +15,7 @@ from registry.roles import WARPS
 
 
 @WARPS.register_module("warps/tps_uniform")
+@dataclass(kw_only=True, eq=False)
 class TpsUniform:
     """10 x 10 control points rotated and stretched about a random pivot, then shifted uniformly.
 
@@ -29,16 +31,10 @@ class TpsUniform:
     Differs: only the diagonal of the matrix is stretched, as in the official code
     """
 
-    def __init__(
-        self,
-        *,
-        point_range: float = 2 / 64,
-        rotation: float = math.pi / 8,
-        scale: tuple[float, float] = (1.05, 1.15),
-        pivot_range: float = 10 / 64,
-    ) -> None:
-        self.point_range, self.rotation = point_range, rotation
-        self.scale, self.pivot_range = scale, pivot_range
+    point_range: float = 2 / 64
+    rotation: float = math.pi / 8
+    scale: tuple[float, float] = (1.05, 1.15)
+    pivot_range: float = 10 / 64
 
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         random = ItemRandom(seeds, stream, device)
