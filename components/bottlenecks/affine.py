@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration
@@ -12,9 +10,7 @@ from components.ops.grid import Grid, at_least_float32
 from registry.contract import Landmarks
 from registry.ports import Port, Ports, Sizes
 from registry.roles import BOTTLENECKS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 IDENTITY = (1.0, 0.0, 0.0, 1.0)
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration
@@ -13,9 +11,7 @@ from components.ops.part_pooling import regions
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
 from registry.roles import BOTTLENECKS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/channel_softmax")

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
 from registry.roles import BOTTLENECKS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/coordinates")

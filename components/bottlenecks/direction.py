@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 
@@ -11,9 +9,7 @@ from components.ops.grid import at_least_float32
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
 from registry.roles import BOTTLENECKS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/direction")

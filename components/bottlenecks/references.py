@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import torch
 from torch import Tensor, nn
 
@@ -12,9 +10,7 @@ from components.ops.grid import at_least_float32
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
 from registry.roles import BOTTLENECKS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/references")
@@ -46,23 +42,15 @@ class References(nn.Module):
         self.scale = scale
 
     def forward(self, maps: Tensor) -> Landmarks:
-        descriptors = self._normalize(at_least_float32(maps), 1)
-        references = self._normalize(self.references.to(descriptors), 1).expand(
-            maps.shape[0], -1, -1
-        )
+        descriptors = self._normalize(at_least_float32(maps))
+        references = self._normalize(self.references.to(descriptors)).expand(maps.shape[0], -1, -1)
         logits = (references @ descriptors.flatten(2)).unflatten(2, maps.shape[2:])
         prob = spatial_softmax(logits)
-        return Landmarks(
-            xy=moments(prob)[0],
-            prob=prob,
-            descriptors=descriptors,
-            references=references,
-        )
+        xy, _ = moments(prob)
+        return Landmarks(xy=xy, prob=prob, descriptors=descriptors, references=references)
 
-    def _normalize(self, vectors: Tensor, dim: int) -> Tensor:
-        if self.scale is None:
-            return vectors
-        return self.scale * nn.functional.normalize(vectors, dim=dim)
+    def _normalize(self, vectors: Tensor) -> Tensor:
+        return vectors if self.scale is None else self.scale * nn.functional.normalize(vectors)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(self.references.shape[1]),)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from torch import Tensor, nn
 
@@ -13,9 +13,7 @@ from registry.contract import Landmarks, as_encoding, need
 from registry.ports import Port, Ports, Sizes
 from registry.protocols import Encoder
 from registry.roles import BOTTLENECKS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/skeleton_regressor")
@@ -57,7 +55,7 @@ class SkeletonRegressor(nn.Module):
             )
         self.encoder = encoder
         self.grid = grid
-        self.soft_argmax = soft_argmax if softmax == "spatial" else separable_soft_argmax
+        self.softmax = softmax
 
     @staticmethod
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
@@ -68,9 +66,11 @@ class SkeletonRegressor(nn.Module):
 
     def forward(self, maps: Tensor) -> Landmarks:
         logits = need(as_encoding(self.encoder(maps)), "maps")
-        is_spatial = self.soft_argmax is soft_argmax
-        prob = spatial_softmax(logits) if is_spatial else separable_softmax(logits)
-        return Landmarks(xy=self.soft_argmax(logits, self.grid), prob=prob)
+        if self.softmax == "spatial":
+            return Landmarks(xy=soft_argmax(logits, self.grid), prob=spatial_softmax(logits))
+        return Landmarks(
+            xy=separable_soft_argmax(logits, self.grid), prob=separable_softmax(logits)
+        )
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(1, stride=1),)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import torch
 from torch import Tensor, nn
@@ -14,9 +14,7 @@ from components.ops.image.rescale import shrink
 from registry.contract import Layers
 from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 MAX_FILL_SIZE = 128  # pixels; the fill is smooth, so more would only cost time
 
@@ -47,7 +45,6 @@ class Inpaint(nn.Module):
     reads: Ports = (Port("drawn", blank=0, layout="map"),)
     fills = ("mask",)
     in_channels = 4
-    hole = "drawn"
 
     def __init__(
         self,

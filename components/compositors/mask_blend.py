@@ -10,8 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import AdditiveUNet
-from components.layers.networks.plain_unet import PlainUNet
+from components.layers.networks.additive_unet import factorized_unet
 from components.ops.grid import at_least_float32
 from registry.conditions import only_with
 from registry.contract import Layers
@@ -69,21 +68,11 @@ class MaskBlend(nn.Module):
         residual: bool = False,
     ) -> None:
         super().__init__()
-        self.mask_net = (
-            AdditiveUNet(
-                inputs=num_landmarks, first=stem_width, downs=3, widths=mask_widths, outputs=1
-            )
-            if mask_down_widths is None
-            else PlainUNet(
-                inputs=num_landmarks, downs=mask_down_widths, widths=mask_widths, outputs=1
-            )
+        self.mask_net = factorized_unet(
+            num_landmarks, 1, mask_widths, mask_down_widths, stem_width, downs=3
         )
-        self.background_net = (
-            AdditiveUNet(inputs=3, first=stem_width, downs=3, widths=background_widths, outputs=3)
-            if background_down_widths is None
-            else PlainUNet(
-                inputs=3, downs=background_down_widths, widths=background_widths, outputs=3
-            )
+        self.background_net = factorized_unet(
+            3, 3, background_widths, background_down_widths, stem_width, downs=3
         )
         init_xavier(self)
         nn.init.constant_(cast(Tensor, self.mask_net.head.bias), mask_bias)
@@ -111,7 +100,5 @@ class MaskBlend(nn.Module):
         """
         logits, _ = self.mask_net(drawn)
         if logits.shape[-2:] != drawn.shape[-2:]:
-            logits = F.interpolate(
-                logits, size=drawn.shape[-2:], mode="bilinear", align_corners=False
-            )
+            logits = F.interpolate(logits, size=drawn.shape[-2:], mode="bilinear")
         return at_least_float32(logits).sigmoid()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -12,9 +12,7 @@ from components.layers.networks.light_unet import LightUNet
 from registry.contract import Layers
 from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @COMPOSITORS.register_module("compositors/opacity")
@@ -51,9 +49,7 @@ class Opacity(nn.Module):
         colours, mask = foreground.split((3, 1), dim=1)
         resized = F.interpolate(source, source_drawn.shape[-2:], mode="area")
         inputs = torch.cat((2 * resized - 1, source_drawn.detach()), dim=1)
-        predicted = F.interpolate(
-            self.net(inputs)[0], source.shape[-2:], mode="bilinear", align_corners=False
-        ).sigmoid()
+        predicted = F.interpolate(self.net(inputs)[0], source.shape[-2:], mode="bilinear").sigmoid()
         predicted = predicted.to(foreground)  # lerp does not mix dtypes
         inpainted, inpaint_mask = predicted.split((3, 1), dim=1)
         background = torch.lerp(source.to(foreground), inpainted, inpaint_mask)

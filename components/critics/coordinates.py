@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import torch
 from torch import Tensor, nn
 
 from registry.contract import Judgement
 from registry.ports import Port, Ports
 from registry.roles import CRITICS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 INPUT_GAIN = 6.0  # brings the usual deviations from the mean pose to about 1
 LEAKY_SLOPE = 0.2

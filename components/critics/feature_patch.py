@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -66,14 +67,13 @@ class FeaturePatch(nn.Module):
         self.last = spectral_norm(last) if spectral else last
         self.num_pools = len(widths) if pool_last else len(widths) - 1
         self.num_landmarks, self.conditional = num_landmarks, num_landmarks > 0
+        shared: dict[str, Any] = {
+            "pool_last": pool_last,
+            "spectral": spectral,
+            "in_channels": in_channels,
+        }
         self.further = nn.ModuleList(
-            FeaturePatch(
-                widths=widths,
-                num_landmarks=num_landmarks,
-                pool_last=pool_last,
-                spectral=spectral,
-                in_channels=in_channels,
-            )
+            FeaturePatch(widths=widths, num_landmarks=num_landmarks, **shared)
             for _ in range(scales - 1)
         )
 
@@ -85,23 +85,17 @@ class FeaturePatch(nn.Module):
                 f"{self.num_landmarks}. The pipeline's rasterizer draws them: set both or neither."
             )
         x = image if condition is None else torch.cat((image, condition), dim=1)
-        coarser = [
-            critic(
-                antialias_downsample(image, 2**i),
-                None if condition is None else antialias_downsample(condition, 2**i),
-            )
-            for i, critic in enumerate(self.further, start=1)
-        ]
+
         features = []
         for i, (conv, norm) in enumerate(zip(self.convs, self.norms)):
             x = F.leaky_relu(norm(conv(x)), 0.2)
             if i < self.num_pools:
                 x = F.avg_pool2d(x, 2)
             features.append(x)
-        return Judgement(
-            scores=(self.last(x), *(score for judgement in coarser for score in judgement.scores)),
-            features=(
-                *features,
-                *(feature for judgement in coarser for feature in judgement.features),
-            ),
-        )
+        scores = [self.last(x)]
+        for i, critic in enumerate(self.further, start=1):
+            inputs = (image,) if condition is None else (image, condition)
+            coarser = critic(*(antialias_downsample(each, 2**i) for each in inputs))
+            scores += coarser.scores
+            features += coarser.features
+        return Judgement(scores=tuple(scores), features=tuple(features))

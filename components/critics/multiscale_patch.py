@@ -65,32 +65,21 @@ class MultiscalePatch(nn.Module):
                 f"{len(self.scales)} scales reduce a {side}-pixel image to {smallest} "
                 "pixels; a patch critic needs at least 24. Use fewer scales."
             )
-        scores = []
-        for i, critic in enumerate(self.scales):
-            resized = (
-                image
-                if i == 0
-                else F.interpolate(image, scale_factor=0.5**i, mode="bilinear", align_corners=False)
-            )
-            scores.append(critic(resized))
-        return Judgement(scores=tuple(scores))
+        reduced = [
+            F.interpolate(image, scale_factor=0.5**i, mode="bilinear")
+            for i in range(1, len(self.scales))
+        ]
+        return Judgement(scores=tuple(net(x) for net, x in zip(self.scales, (image, *reduced))))
 
 
 def patch_critic(
     inputs: int, width: int, first_norm: bool = False, padding: int = 1
 ) -> nn.Sequential:
     """Return the five convolutions of a PatchGAN."""
-    first_norm_layers = [InstanceNorm(width)] if first_norm else []
-    layers: list[nn.Module] = [
-        Conv2d(inputs, width, 4, 2, padding),
-        *first_norm_layers,
-        nn.LeakyReLU(0.2),
-    ]
+    norms = [InstanceNorm(width)] if first_norm else []
+    layers: list[nn.Module] = [Conv2d(inputs, width, 4, 2, padding), *norms, nn.LeakyReLU(0.2)]
     for outputs, stride in ((2 * width, 2), (4 * width, 2), (8 * width, 1)):
-        layers += [
-            Conv2d(width, outputs, 4, stride, padding),
-            InstanceNorm(outputs),
-            nn.LeakyReLU(0.2),
-        ]
+        conv = Conv2d(width, outputs, 4, stride, padding)
+        layers += [conv, InstanceNorm(outputs), nn.LeakyReLU(0.2)]
         width = outputs
     return nn.Sequential(*layers, Conv2d(width, 1, 4, 1, padding))

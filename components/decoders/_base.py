@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import torch
 from torch import Tensor, nn
+
+from registry.contract import Appearance
+from registry.ports import get_ports
+from registry.testing.example_inputs import Example
 
 RGB = 3
 
@@ -22,16 +28,20 @@ class ImageDecoder(nn.Module):
         self.out_channels = out_channels
 
     def _with_opacity(self, image: Tensor, logits: Tensor) -> Tensor:
-        """Return an image (B, C, H, W) with the opacity of its logits, if built for one."""
-        return with_opacity(image, logits) if self.out_channels > RGB else image
+        """Return an image (B, C, H, W) whose opacity, if any, is the sigmoid of its logits."""
+        if self.out_channels <= RGB:
+            return image
+        return torch.cat((image[:, :RGB], logits[:, RGB:].sigmoid()), dim=1)
 
-
-def with_opacity(image: Tensor, logits: Tensor) -> Tensor:
-    """Return an image whose channels after the third, if any, are the sigmoid of their logits.
-
-    Shapes:
-        image and logits (B, C, H, W) -> (B, C, H, W)
-    """
-    if image.shape[1] <= 3:
-        return image
-    return torch.cat((image[:, :3], logits[:, 3:].sigmoid()), dim=1)
+    def example(self, make: Example) -> tuple[Any, ...]:
+        """Return inputs for ``registry.check``, with the channels and strides of the ports."""
+        ports = get_ports(self)
+        if "drawn" not in ports:  # a subclass has another forward
+            return make.decoders()
+        channels = make.node[str(ports["drawn"].channels)] or 1
+        drawn = make.maps(channels, ports["drawn"].stride or 1).abs()
+        if not (width := make.node["appearance_channels"]):
+            return drawn, None
+        if port := ports.get("appearance.image"):
+            return drawn, Appearance(image=make.maps(width, port.stride or 1))
+        return drawn, Appearance(codes=make.uniform(channels, width, low=-1))

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
 import torch
 from torch import Tensor, nn
 
@@ -14,9 +12,6 @@ from components.layers.networks.coarse_net import STRIDE
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/coarse")
@@ -64,8 +59,3 @@ class Coarse(ImageDecoder):
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
         inputs = torch.cat((drawn.to(features.dtype), features), dim=1)
         return torch.sigmoid(self.layers(inputs))
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        drawn = make.maps(make.node["pose_channels"], stride=STRIDE)
-        features = make.maps(make.node["appearance_channels"], stride=STRIDE)
-        return drawn, Appearance(image=features)

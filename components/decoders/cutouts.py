@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
@@ -21,9 +21,7 @@ from components.rendering.bodies.part_maps import Parts
 from registry.contract import Motion, need
 from registry.ports import Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 PRODUCER = "motions/body_parts"
 MIN_OPACITY = 0.1  # of the cells that a cutout must hold

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -14,9 +14,6 @@ from components.ops.backend.memory_format import match_memory_format
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports, Sizes
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
 
 PAPER_WHITE_LEVEL = 255.0
 
@@ -66,7 +63,6 @@ class Imm(ImageDecoder):
         layers += [*tf_conv_norm_relu(inputs, width), Conv2d(width, 9, 3, padding=1)]
         self.climb = nn.Sequential(*layers)
         self.white_level = white_level
-        self.num_landmarks, self.appearance_channels = num_landmarks, appearance_channels
         init_truncated(self)
 
     @staticmethod
@@ -81,6 +77,3 @@ class Imm(ImageDecoder):
         x = self.climb(torch.cat((features, drawn), dim=1))
         x = x[:, : self.out_channels]
         return self._with_opacity(x / self.white_level, x)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        return make.maps(self.num_landmarks), Appearance(image=make.maps(self.appearance_channels))

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
 
 from components.decoders._base import ImageDecoder
-from components.layers.blocks import upsample2
+from components.layers.blocks import init_convolutions, upsample2
 from components.layers.conv import Conv2d
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/inpainting_unet")
@@ -66,11 +63,7 @@ class InpaintingUNet(ImageDecoder):
             for a, b in ups
         )
         self.last = Conv2d(2 * width, out_channels, 3, padding=1)
-        for layer in self.modules():
-            if isinstance(layer, nn.Conv2d):
-                nn.init.kaiming_normal_(layer.weight, a=0.2)
-                assert layer.bias is not None
-                nn.init.zeros_(layer.bias)
+        init_convolutions(self, partial(nn.init.kaiming_normal_, a=0.2))
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
         if self.input_channels[1]:
@@ -83,11 +76,6 @@ class InpaintingUNet(ImageDecoder):
             x = torch.cat((up(x), skips.pop()), dim=1)
         x = self.last(x)
         return self._with_opacity((x + 1) / 2, x)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        """Return inputs for ``registry.check``."""
-        drawn, appearance = self.input_channels
-        return make.maps(drawn, stride=1), Appearance(image=make.maps(appearance, stride=1))
 
 
 def _two_convs(inputs: int, outputs: int) -> list[nn.Module]:

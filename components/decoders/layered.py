@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -15,9 +15,7 @@ from components.ops.warp import warp, warp_at_own_size
 from registry.contract import Motion, need
 from registry.ports import Port, Ports, Sizes
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 MATTE_GAIN = 4.0  # logits per unit of colour and of the network's output
 SHIFT_SCALE = 0.05  # of its corrections to the motion, in an image that is 2 wide

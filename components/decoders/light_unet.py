@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -16,9 +14,6 @@ from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/light_unet")
@@ -46,7 +41,6 @@ class LightUNet(ImageDecoder):
         Port("appearance.codes", channels="appearance_channels"),
     )
     fills: Ports = (Port("image", channels="out_channels", stride=1),)
-    out_channels = 4
 
     def __init__(
         self,
@@ -66,9 +60,5 @@ class LightUNet(ImageDecoder):
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
         codes = need(appearance, "codes")
         inputs = torch.cat((drawn, spread_parts(codes, drawn).to(drawn)), dim=1)
-        x = F.interpolate(self.net(inputs)[0], scale_factor=2, mode="bilinear", align_corners=False)
+        x = F.interpolate(self.net(inputs)[0], scale_factor=2, mode="bilinear")
         return torch.sigmoid(self.last(x))
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        codes = make.uniform(make.landmarks, make.node["appearance_channels"], low=-1)
-        return make.maps(stride=2), Appearance(codes=codes)

@@ -44,6 +44,6 @@ class Moved(nn.Module):
         if (rows, columns) != (height, width):
             # interpolate displacements: absolute coordinates would be clamped at the border
             shifts = (grid - plane(rows, columns, like=grid)).movedim(-1, 1)
-            shifts = F.interpolate(shifts, (height, width), mode="bilinear", align_corners=False)
+            shifts = F.interpolate(shifts, (height, width), mode="bilinear")
             grid = plane(height, width, like=grid) + shifts.movedim(1, -1)
         return warp(source, grid, padding="border")

@@ -91,7 +91,7 @@ class MultiscaleParts(ImageDecoder):
     def _encoding(self, drawn: Tensor, codes: Tensor, scale: int) -> Tensor:
         step = 2 ** (len(self.stages) - scale)
         size = [-(-side // step) for side in drawn.shape[-2:]]
-        maps = F.interpolate(drawn, size=size, mode="bilinear", align_corners=False)
+        maps = F.interpolate(drawn, size=size, mode="bilinear")
         part_maps = maps[:, : self.maps[scale]]
         if scale >= len(self.appearance_parts):
             return part_maps

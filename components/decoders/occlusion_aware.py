@@ -129,4 +129,4 @@ def _resize(image: Tensor, like: Tensor) -> Tensor:
     size = like.shape[-2:]
     if image.shape[-2:] == size:
         return image
-    return F.interpolate(image, size=size, mode="bilinear", align_corners=False)
+    return F.interpolate(image, size=size, mode="bilinear")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -17,9 +17,7 @@ from components.ops.image.rescale import resize
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 PEAK_VALUE = 1 / math.sqrt(2 * math.pi * 0.001)  # of the narrowest Gaussian in the official code
 
@@ -84,7 +82,7 @@ class PosePyramid(ImageDecoder):
             poses = [self._select_scale(maps, i).to(x.dtype) for maps in (drawn, source_drawn)]
             x = resize(x, poses[0].shape[-2:])
             x = torch.cat((x, *(match_memory_format(pose, x) for pose in poses)), dim=1)
-            x = stage(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False))
+            x = stage(F.interpolate(x, scale_factor=2, mode="bilinear"))
         x = self.last(x)
         return self._with_opacity(x / 2, x)
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
 import torch
 from torch import Tensor, nn
 
@@ -15,9 +13,6 @@ from components.ops.grid import at_least_float32
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/sanchez")
@@ -56,7 +51,6 @@ class Sanchez(ImageDecoder):
         out_channels: int = 3,
     ) -> None:
         super().__init__(out_channels)
-        self.num_landmarks, self.appearance_channels = num_landmarks, appearance_channels
         channels = appearance_channels + num_landmarks
         self.layers = nn.Sequential(
             nn.BatchNorm2d(channels),
@@ -69,9 +63,4 @@ class Sanchez(ImageDecoder):
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
         drawn = match_memory_format(drawn.to(features.dtype), features)
-        logits = at_least_float32(self.layers(torch.cat((features, drawn), dim=1)))
-        return self._with_opacity(logits.sigmoid(), logits)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        features = make.maps(self.appearance_channels, stride=4)
-        return make.maps(self.num_landmarks, stride=4), Appearance(image=features)
+        return at_least_float32(self.layers(torch.cat((features, drawn), dim=1))).sigmoid()

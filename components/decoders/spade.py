@@ -8,7 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.decoders._base import ImageDecoder
-from components.layers.blocks import init_xavier
+from components.layers.blocks import init_xavier, upsample2
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
 from components.ops.part_pooling import spread_parts
@@ -77,14 +77,10 @@ class Spade(ImageDecoder):
             self.head(self.start(spread_parts(codes, drawn[..., ::step, ::step])), drawn)
             for step in (16, 8)
         )
-        x = 0.5 * self._upsample(coarse) + 0.5 * fine
+        x = 0.5 * upsample2()(coarse) + 0.5 * fine
         for block in self.middle:
             x = block(x, drawn)
         for block in self.climb:
-            x = block(self._upsample(x), drawn)
+            x = block(upsample2()(x), drawn)
         x = self.last(F.leaky_relu(x, 0.2))
         return self._with_opacity(((x.tanh() if self.tanh else x) + 1) / 2, x)
-
-    @staticmethod
-    def _upsample(x: Tensor) -> Tensor:
-        return F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)

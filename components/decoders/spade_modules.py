@@ -74,6 +74,6 @@ class SpadeModules(ImageDecoder):
         x = spread_parts(codes, drawn[..., ::step, ::step])  # nearest, as decoders/spade reduces it
         for block in self.blocks:
             x = block(x, drawn)
-            x = F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)
+            x = F.interpolate(x, scale_factor=2, mode="bilinear")
         x = self.last(F.leaky_relu(x, 0.2))
         return self._with_opacity((x + 1) / 2, x)

@@ -41,11 +41,8 @@ class Adapted(nn.Module):
     ) -> None:
         super().__init__()
         self.core = core
-        self.fills, self.out_channels, self.in_channels = (
-            core.fills,
-            core.out_channels,
-            core.in_channels,
-        )
+        self.fills, self.in_channels = core.fills, core.in_channels
+        self.out_channels = core.out_channels if num_maps is None else num_maps
         self.kernel_names = [
             f"{name}.weight"
             for name, layer in cast(nn.Module, core).named_modules()
@@ -60,7 +57,6 @@ class Adapted(nn.Module):
             if core_maps is None:
                 raise ValueError("num_maps needs core_maps, the number of the core's maps.")
             self.head = Conv2d(core_maps, num_maps, 1)
-            self.out_channels = num_maps
 
     def forward(self, image: Tensor) -> Encoding:
         net, adapted = cast(nn.Module, self.core), {}

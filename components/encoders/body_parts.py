@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.attention import MapAttention
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block
 from components.ops.grid import at_least_float32
 from components.ops.image.rescale import enlarge
 from components.ops.segments import squared_distances
 from components.rendering.bodies.anatomy import HIPS, NECK, NUM_FOUND_JOINTS, PARTS, SHOULDERS
 from registry.contract import Encoding, Landmarks, Pose, need
 from registry.roles import ENCODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 BONES = (
     *((part.start, part.end) for part in PARTS[1:]),
@@ -63,18 +61,22 @@ class BodyParts(nn.Module):
         if width % ATTENTION_HEADS:
             raise ValueError(f"width={width} must divide by {ATTENTION_HEADS}.")
         fine, middle, coarse = width // 3, 4 * width // 3, 2 * width
-        self.stem = _block(3, fine, kernel=5, stride=2)
-        self.pixels = _block(fine, width, stride=2)
-        self.bones = _block(len(BONES) * len(BONE_RADII), width, kernel=1)
+        self.stem = conv_block(3, fine, kernel=5, stride=2)
+        self.pixels = conv_block(fine, width, stride=2)
+        self.bones = conv_block(len(BONES) * len(BONE_RADII), width, kernel=1)
         self.down = nn.ModuleList(
-            (_block(width, middle, stride=2), _block(middle, coarse, stride=2))
+            (conv_block(width, middle, stride=2), conv_block(middle, coarse, stride=2))
         )
-        self.project = _block(features, coarse, kernel=1)
+        self.project = conv_block(features, coarse, kernel=1)
         self.attention = MapAttention(coarse, 2, ATTENTION_HEADS)
         self.before = nn.ModuleList(
-            (_block(coarse, middle), _block(middle, width, kernel=1), _block(width, fine, kernel=1))
+            (
+                conv_block(coarse, middle),
+                conv_block(middle, width, kernel=1),
+                conv_block(width, fine, kernel=1),
+            )
         )
-        self.after = nn.ModuleList(_block(each, each) for each in (middle, width, fine))
+        self.after = nn.ModuleList(conv_block(each, each) for each in (middle, width, fine))
         self.coarse_head = nn.Conv2d(width, 1 + 3 * len(PARTS), 1)
         self.fine_head = nn.Conv2d(fine, 1 + len(PARTS), 1)
         self.summary = nn.Sequential(
@@ -133,7 +135,3 @@ def _draw_bones(xy: Tensor, score: Tensor, like: Tensor) -> Tensor:
     strengths = torch.minimum(score[:, starts], score[:, ends]).sqrt()[..., None, None]
     lines = [strengths / (1 + distances / radius**2).square() for radius in BONE_RADII]
     return torch.cat(lines, dim=1).contiguous(memory_format=torch.channels_last)
-
-
-def _block(inputs: int, outputs: int, kernel: int = 3, stride: int = 1) -> nn.Sequential:
-    return nn.Sequential(*conv_norm_relu(inputs, outputs, kernel=kernel, stride=stride))

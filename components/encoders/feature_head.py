@@ -72,7 +72,6 @@ class FeatureHead(nn.Module):
     weight: Tensor
     bias: Tensor
     fitted: Tensor
-    _prototype_scale = PROTOTYPE_SCALE
     _knows_foreground = False
 
     def __init__(

@@ -7,7 +7,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.attention import MapAttention
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block
 from components.layers.conv import Conv2d
 from components.ops.image.rescale import enlarge
 from registry.contract import Encoding, as_encoding, need
@@ -97,18 +97,18 @@ class FusionHead(nn.Module):
     ) -> None:
         super().__init__()
         fine, middle = 3 * width // 8, width // 2
-        self.stem = _block(3, width // 4, kernel=5, stride=2)
-        self.down = _block(width // 4, middle, stride=2)
-        self.skip = _block(width // 4, fine, kernel=1)
+        self.stem = conv_block(3, width // 4, kernel=5, stride=2)
+        self.down = conv_block(width // 4, middle, stride=2)
+        self.skip = conv_block(width // 4, fine, kernel=1)
         coarse = ATTENTION_HEADS * middle if attention_layers else width
-        self.project = _block(in_channels, coarse, kernel=1)
+        self.project = conv_block(in_channels, coarse, kernel=1)
         self.context = (
             MapAttention(coarse, attention_layers, ATTENTION_HEADS)
             if attention_layers
-            else nn.Sequential(_block(width, width, stride=2), _block(width, width))
+            else nn.Sequential(conv_block(width, width, stride=2), conv_block(width, width))
         )
-        self.merge = _block(coarse, middle)
-        self.up = nn.Sequential(_block(middle, middle), _block(middle, fine, kernel=1))
+        self.merge = conv_block(coarse, middle)
+        self.up = nn.Sequential(conv_block(middle, middle), conv_block(middle, fine, kernel=1))
         self.out = Conv2d(fine, num_landmarks, 3, padding=1)
         self.linear = nn.Conv2d(coarse if attention_layers else in_channels, num_landmarks, 1)
         nn.init.zeros_(self.linear.weight)
@@ -129,10 +129,6 @@ class FusionHead(nn.Module):
         # The two are equal, but the gradient of the first takes a fraction of the time.
         linear = enlarge(coarse, fine.shape[-2:]) if self.training else _resize(coarse, fine)
         return self.out(F.relu(_resize(x, fine) + self.skip(fine) - 0.5)) + linear, linear
-
-
-def _block(inputs: int, outputs: int, kernel: int = 3, stride: int = 1) -> nn.Sequential:
-    return nn.Sequential(*conv_norm_relu(inputs, outputs, kernel=kernel, stride=stride))
 
 
 def _resize(maps: Tensor, like: Tensor) -> Tensor:

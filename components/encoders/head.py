@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu, upsample2
+from components.layers.blocks import conv_block, conv_norm_relu, upsample2
 from components.layers.conv import Conv2d
 from components.ops.image.rescale import resize
 from registry.contract import Encoding, as_encoding, need
@@ -74,7 +74,7 @@ class Head(nn.Module):
             layers += [upsample2(), *conv_norm_relu(width, width)]
         self.upsample = nn.Sequential(*layers)
         self.lateral = Conv2d(feature_channels, width, 1) if feature_channels else None
-        self.hidden = nn.Sequential(*conv_norm_relu(width, width))
+        self.hidden = conv_block(width, width)
         self.last = Conv2d(width, out_channels, 3, padding=1)
         with torch.no_grad():
             if num_heatmaps or initial:

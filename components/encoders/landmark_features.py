@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -13,9 +13,7 @@ from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose, need
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 MIN_WEIGHT = 1e-30  # an empty map must not be divided by 0
 MIN_POWER = 1e-34  # smaller powers would become denormal numbers, which are slow

@@ -10,8 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import AdditiveUNet
-from components.layers.networks.plain_unet import PlainUNet
+from components.layers.networks.additive_unet import factorized_unet
 from components.ops.image.rescale import resize
 from components.ops.part_pooling import pool_parts
 from registry.conditions import only_with
@@ -63,13 +62,7 @@ class PartAppearance(nn.Module):
         super().__init__()
         self.use_pixels = not features
         inputs = num_landmarks + (features or 3)
-        self.net = (
-            AdditiveUNet(
-                inputs=inputs, first=stem_width, downs=1, widths=widths, outputs=out_channels
-            )
-            if down_widths is None
-            else PlainUNet(inputs=inputs, downs=down_widths, widths=widths, outputs=out_channels)
-        )
+        self.net = factorized_unet(inputs, out_channels, widths, down_widths, stem_width, downs=1)
         self.reduction = reduction
         init_xavier(self)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import Tensor, nn
 
@@ -11,9 +11,7 @@ from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @ENCODERS.register_module("encoders/part_colors")

@@ -9,7 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.attention import MapAttention
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block
 from components.layers.conv import Conv2d, convert_pointwise_convs
 from components.layers.pretrained.backbone import freeze_first, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
@@ -78,7 +78,7 @@ class PretrainedUNet(BackboneEncoder):
         convert_pointwise_convs(backbone)
         super().__init__(backbone, frozen=frozen_share == 1)
         self.laterals = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(channels, width, kernel=1))
+            conv_block(channels, width, kernel=1)
             for channels, width in zip(self.backbone.channels(), widths)
         )
         self.attention = (
@@ -87,8 +87,8 @@ class PretrainedUNet(BackboneEncoder):
             else nn.Identity()
         )
         pairs = list(pairwise(widths))
-        self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in pairs)
-        self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in pairs)
+        self.before = nn.ModuleList(conv_block(b, a) for a, b in pairs)
+        self.after = nn.ModuleList(conv_block(a, a) for a, _ in pairs)
         self.head = Conv2d(widths[0], num_landmarks, 3, padding=1)
 
     def in_precision(self, precision: str) -> nn.Module | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -13,9 +13,7 @@ from components.ops.part_pooling import pool_parts, regions
 from registry.contract import Encoding, Pose, need
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @ENCODERS.register_module("encoders/region_appearance")

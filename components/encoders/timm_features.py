@@ -74,7 +74,7 @@ class TimmFeatures(BackboneEncoder):
     def forward(self, image: Tensor) -> Encoding:
         size = (image.shape[-2] // 2, image.shape[-1] // 2)
         maps = [
-            F.interpolate(level(x), size, mode="bilinear", align_corners=False)
+            F.interpolate(level(x), size, mode="bilinear")
             for level, x in zip(self.levels, self.backbone((image - self.mean) / self.std))
         ]
         return Encoding(maps=self.head(torch.stack(maps).sum(dim=0)), features=maps[0].relu())

@@ -8,8 +8,7 @@ from typing import Any
 from torch import Tensor, nn
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import AdditiveUNet
-from components.layers.networks.plain_unet import PlainUNet
+from components.layers.networks.additive_unet import factorized_unet
 from registry.conditions import only_with
 from registry.contract import Encoding
 from registry.ports import Port, Ports, Sizes
@@ -54,11 +53,7 @@ class UNet(nn.Module):
         if (num_landmarks is None) == (out_channels is None):
             raise ValueError("give either num_landmarks or out_channels, the number of its maps.")
         num_landmarks = num_landmarks or out_channels or 0
-        self.net = (
-            AdditiveUNet(inputs=3, first=stem_width, downs=4, widths=widths, outputs=num_landmarks)
-            if down_widths is None
-            else PlainUNet(inputs=3, downs=down_widths, widths=widths, outputs=num_landmarks)
-        )
+        self.net = factorized_unet(3, num_landmarks, widths, down_widths, stem_width, downs=4)
         init_xavier(self)
 
     @staticmethod

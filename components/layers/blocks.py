@@ -34,15 +34,22 @@ def conv_norm_relu(
     return [conv, *norm_layer(norm, outputs), nn.ReLU(inplace=True)]
 
 
+def conv_block(
+    inputs: int, outputs: int, *, kernel: int = 3, stride: int = 1, norm: Norm = "batch"
+) -> nn.Sequential:
+    """Return the layers of :func:`conv_norm_relu` as one module."""
+    return nn.Sequential(*conv_norm_relu(inputs, outputs, kernel=kernel, stride=stride, norm=norm))
+
+
 def upsample2() -> nn.Upsample:
     """Return the bilinear x2 layer of every decoder, half-pixel centres."""
-    return nn.Upsample(scale_factor=2, mode="bilinear", align_corners=False)
+    return nn.Upsample(scale_factor=2, mode="bilinear")
 
 
 def init_convolutions(module: nn.Module, fill: Callable[[torch.Tensor], object]) -> None:
     """Draw convolution weights with a function of ``nn.init``; their biases are zero."""
     for layer in module.modules():
-        if isinstance(layer, nn.Conv2d):
+        if isinstance(layer, (nn.Conv2d, nn.ConvTranspose2d)):
             fill(layer.weight)
             if layer.bias is not None:
                 nn.init.zeros_(layer.bias)

@@ -33,7 +33,7 @@ class Spade(nn.Module):
 
     def forward(self, x: Tensor, maps: Tensor) -> Tensor:
         size = x.shape[-2:]
-        maps = F.interpolate(maps, size=size, mode="bilinear", align_corners=False)
+        maps = F.interpolate(maps, size=size, mode="bilinear")
         hidden = F.relu_(self.shared(maps.contiguous(memory_format=torch.channels_last)))
         return torch.addcmul(self.beta(hidden), self.norm(x), self.gamma(hidden).add_(1))
 

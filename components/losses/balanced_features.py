@@ -86,9 +86,7 @@ class BalancedFeatures(nn.Module):
 
 def _masked_error(a: Tensor, b: Tensor, mask: Tensor | None) -> Tensor:
     if mask is not None:  # mean_error would take the nearest pixels, as IMM does
-        mask = F.interpolate(
-            at_least_float32(mask), a.shape[-2:], mode="bilinear", align_corners=False
-        )
+        mask = F.interpolate(at_least_float32(mask), a.shape[-2:], mode="bilinear")
     return mean_error(at_least_float32(a), at_least_float32(b), mask, "l2")
 
 

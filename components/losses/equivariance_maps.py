@@ -7,7 +7,7 @@ import math
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.ops.gaussians import circular, draw_gaussians
+from components.ops.gaussians import draw_round
 from components.ops.grid import Grid
 from components.ops.warp import warp
 from registry.contract import Batch, Outputs, need
@@ -50,10 +50,6 @@ class EquivarianceMaps(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks")
         spline = need(batch, "warp")
-        heatmaps = self._draw_heatmaps(need(outputs, "landmarks").xy.detach())
-        target = warp(heatmaps, spline.grid(self.size, self.size))
-        return self.weight * F.mse_loss(self._draw_heatmaps(view.xy), target)
-
-    def _draw_heatmaps(self, xy: Tensor) -> Tensor:
-        cov = circular(xy, 2 * self.variance)  # exp(-d^2 / 2 v)
-        return draw_gaussians(xy, cov, self.size, self.size, "exponential", self.grid)
+        size, xy = (self.size, self.size), need(outputs, "landmarks").xy.detach()
+        target = warp(draw_round(xy, self.variance, size, self.grid), spline.grid(*size))
+        return self.weight * F.mse_loss(draw_round(view.xy, self.variance, size, self.grid), target)

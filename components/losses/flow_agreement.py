@@ -66,9 +66,7 @@ class FlowAgreement(nn.Module):
         predicted_flow = self._predict_flow(outputs, batch)
         size = predicted_flow.shape[-2:]
         if target_flow.shape[-2:] != size:
-            target_flow = F.interpolate(
-                target_flow, size, mode="bilinear", align_corners=False, antialias=True
-            )
+            target_flow = F.interpolate(target_flow, size, mode="bilinear", antialias=True)
         error = (predicted_flow - target_flow).abs().sum(dim=1, keepdim=True)
         weighted_error = windows(points, self.variance, *size) * error  # (B, K, h, w)
         return self.weight * self.warmup() * weighted_error.sum(dim=(1, 2, 3)).mean()

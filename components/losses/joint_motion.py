@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import Tensor, nn
 
@@ -10,9 +10,7 @@ from components.ops.grid import at_least_float32
 from components.ops.regions import weighted_mean
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/joint_motion")

@@ -8,9 +8,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.backend.transfer import indices
-from components.ops.gaussians import circular, draw_gaussians
+from components.ops.gaussians import draw_round
 from components.ops.grid import at_least_float32
-from components.ops.image.isotropic import aspect_ratio
 from components.ops.image.rescale import resize
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
@@ -71,8 +70,7 @@ class MaskLikelihood(nn.Module):
         shares = shares / (shares.sum(dim=(2, 3), keepdim=True) + MIN_MASS)
 
         heatmap = F.avg_pool2d(prob.mean(dim=1, keepdim=True), 3, stride=1, padding=1)
-        cov = circular(xy, 2 * self.variance, aspect_ratio(prob))
-        drawn = draw_gaussians(xy, cov, height, width, "exponential").mean(dim=1, keepdim=True)
+        drawn = draw_round(xy, self.variance, (height, width)).mean(dim=1, keepdim=True)
         log_likelihood = (heatmap + MIN_PROBABILITY).log() + (drawn + MIN_DRAWN).log()
         return -self.weight * (shares * log_likelihood).sum(dim=(2, 3)).mean()
 

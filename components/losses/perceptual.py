@@ -180,9 +180,7 @@ class Perceptual(nn.Module):
             (B, 3, H, W), (B, 3, H, W), (B, 1, H, W) or None -> scalar
         """
         if self.input_size is not None:
-            resize = partial(
-                F.interpolate, size=self.input_size, mode="bilinear", align_corners=False
-            )
+            resize = partial(F.interpolate, size=self.input_size, mode="bilinear")
             image, target = resize(image), resize(target)
         errors = torch.stack(
             [

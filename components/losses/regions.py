@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -15,9 +15,7 @@ from components.ops.image.rescale import shrink
 from components.ops.regions import FOREGROUND_LOGIT, LOG_SHARES, SHADOW_LOGIT, Cutout, grid_cells
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 MISS_WEIGHT = 1.5  # a missed pixel of the source's subject stays behind as a ghost
 SPILL_WEIGHT = 0.1  # a drawn mask that is too wide only shows the source's own surroundings

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
 from registry.contract import Appearance, Batch, Outputs, need
 from registry.roles import LOSSES
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/same_appearance")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -12,9 +12,7 @@ from components.ops.grid import at_least_float32, plane
 from components.ops.warp import warp as warp_image
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import LOSSES
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/vector_exchange")

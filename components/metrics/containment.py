@@ -10,7 +10,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.metrics._base import get_landmarks, item_names, to_numpy
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS

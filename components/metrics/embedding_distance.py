@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from components.metrics._base import ImageScore
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from registry.conditions import only_with
 from registry.contract import Encoding, as_encoding
 from registry.io.checkpoint import load, load_submodule

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor, nn
 
 from components.metrics._base import ImageScore, scale_offsets
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Landmarks, as_encoding
 from registry.errors import ConfigError

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor
 
 from components.metrics._base import ImageScore
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from registry.roles import METRICS
 
 

@@ -8,7 +8,7 @@ import numpy as np
 import torch
 
 from components.metrics._base import item_names, to_numpy
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Layers, Outputs, need
 from registry.roles import METRICS

@@ -8,7 +8,7 @@ import numpy as np
 
 from components.baselines import FOREGROUND_THRESHOLD
 from components.metrics._base import item_names, to_numpy
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import torch
 from torch import Tensor, nn
@@ -11,9 +11,7 @@ from components.ops.grid import at_least_float32
 from registry.contract import as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import MOTIONS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @MOTIONS.register_module("motions/background")

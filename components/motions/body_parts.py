@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
 
+from components.ops.affine import inverse
 from components.ops.grid import at_least_float32, plane
 from components.rendering.bodies.anatomy import (
     FOREARMS,
@@ -38,9 +39,7 @@ from components.rendering.bodies.geometry import (
 )
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 TRUNK_JOINTS = [NECK, *SHOULDERS, *HIPS]
 MIN_CONFIDENCE = 0.15  # of a joint whose place counts as known
@@ -302,7 +301,6 @@ def _map_bone(
 
 def _to_affine(forward: _Map, half: Tensor) -> Tensor:
     """Return the inverse (B, 2, 3) of a map, in the coordinates of Landmarks."""
-    a, b, c, d = forward.linear.flatten(1).unbind(dim=1)
-    inverse = torch.stack((d, -b, -c, a), dim=1).view(-1, 2, 2) / (a * d - b * c)[:, None, None]
-    shift = forward.start - transform(inverse, forward.end)
-    return torch.cat((inverse * half, shift[..., None]), dim=2) / half[:, None]
+    linear = inverse(forward.linear)
+    shift = forward.start - transform(linear, forward.end)
+    return torch.cat((linear * half, shift[..., None]), dim=2) / half[:, None]

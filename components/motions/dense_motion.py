@@ -10,11 +10,10 @@ from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
 from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, fit_hourglass
 from components.ops.affine import inverse, local_similarity, product, region_transform
-from components.ops.gaussians import circular, draw_gaussians
+from components.ops.gaussians import draw_gaussians, draw_round
 from components.ops.grid import Grid, at_least_float32, axis, plane
 from components.ops.image.antialias import antialias_downsample
 from components.ops.image.isotropic import (
-    aspect_ratio,
     covariance_to_isotropic,
     linear_from_isotropic,
     to_isotropic,
@@ -120,14 +119,11 @@ class DenseMotion(nn.Module):
         if self.prior_std:
             logits = logits + self._distance_prior(landmarks.xy, height, width)
         weights = self.share(logits)
-        return Motion(
-            grid=(weights[..., None] * motions).sum(dim=1),
-            weights=weights,
-            visibility=None
-            if self.occlusion is None
-            else at_least_float32(self.occlusion(features)).sigmoid(),
-            drawn=drawn,
-        )
+        visibility = None
+        if self.occlusion is not None:
+            visibility = at_least_float32(self.occlusion(features)).sigmoid()
+        grid = (weights[..., None] * motions).sum(dim=1)
+        return Motion(grid=grid, weights=weights, visibility=visibility, drawn=drawn)
 
     def _distance_prior(self, xy: Tensor, height: int, width: int) -> Tensor:
         """Return logits (B, K + 1, h, w): -d^2 / (2 prior_std^2), and -2 for the background."""
@@ -139,12 +135,12 @@ class DenseMotion(nn.Module):
         return F.pad(logits, (0, 0, 0, 0, 1, 0), value=-2.0)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        if self._draw_regions and landmarks.cov is not None:
-            cov = 2 * landmarks.cov
-        else:
-            cov = circular(landmarks.xy, 2 * self.variance, aspect_ratio(like))
+        if not self._draw_regions or landmarks.cov is None:
+            return draw_round(landmarks.xy, self.variance, like.shape[-2:], self.grid)
         height, width = like.shape[-2:]
-        return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
+        return draw_gaussians(
+            landmarks.xy, 2 * landmarks.cov, height, width, "exponential", self.grid
+        )
 
 
 def local_motions(

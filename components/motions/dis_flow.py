@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import numpy as np
 import torch
 from torch import Tensor, nn
@@ -12,9 +10,7 @@ from torchvision.transforms.v2.functional import rgb_to_grayscale
 from components.data.tracking.motion.optical_flow import make_fine_flow
 from components.ops.flow import to_contract
 from registry.roles import MOTIONS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @MOTIONS.register_module("motions/dis_flow")

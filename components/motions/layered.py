@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block
 from components.layers.networks.light_unet import LightUNet
 from components.motions.dense_motion import local_motions
 from components.ops.freedom import freedom
@@ -66,7 +66,7 @@ class Layered(nn.Module):
             raise ValueError(f"map_size={map_size} must be a multiple of 2^levels = {2**levels}.")
         self.layers, self.map_size = layers, map_size
         self.radius, self.prior_std = radius, prior_std
-        self.squeeze = nn.Sequential(*conv_norm_relu(4 * num_landmarks + 3, width, kernel=1))
+        self.squeeze = conv_block(4 * num_landmarks + 3, width, kernel=1)
         outputs = layers * (num_landmarks + 4)
         self.net = LightUNet(inputs=width, width=width, outputs=outputs, levels=levels)
         with torch.no_grad():

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 
-from components.ops.affine import inverse, product
+from components.ops.affine import inverse, product, sqrt_spd
 from components.ops.gaussians import circular, mahalanobis
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.foreground_mask import dilate
@@ -18,9 +18,7 @@ from components.ops.warp import warp
 from registry.contract import Landmarks, Motion, need
 from registry.ports import Port, Ports
 from registry.roles import MOTIONS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 UNSEEN_COLOUR = 0.2  # of a subject that the source does not show at all
 BLUR_VARIANCE = 3e-4  # added to both ellipses, so that a thin one is not stretched without bound
@@ -106,8 +104,4 @@ def _mean_colours(image: Tensor, landmarks: Landmarks) -> Tensor:
 
 def _square_root(cov: Tensor) -> Tensor:
     """Return the symmetric square roots of covariances (B, K, 2, 2), after a slight blur."""
-    eye = circular(cov[..., 0], 1.0)
-    cov = at_least_float32(cov) + BLUR_VARIANCE * eye
-    a, b, d = (cov[..., i, j, None, None] for i, j in ((0, 0), (0, 1), (1, 1)))
-    root = (a * d - b * b).sqrt()
-    return (cov + root * eye) / (a + d + 2 * root).sqrt()
+    return sqrt_spd(at_least_float32(cov) + BLUR_VARIANCE * circular(cov[..., 0], 1.0))

@@ -13,10 +13,9 @@ from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
 from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, Up, fit_hourglass
 from components.ops.affine import affine
-from components.ops.gaussians import circular, draw_gaussians
+from components.ops.gaussians import draw_round
 from components.ops.grid import Grid, at_least_float32, plane
 from components.ops.image.antialias import antialias_downsample
-from components.ops.image.isotropic import aspect_ratio
 from components.ops.tps import fit
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
@@ -180,6 +179,4 @@ class ThinPlate(nn.Module):
         )
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        cov = circular(landmarks.xy, 2 * self.variance, aspect_ratio(like))
-        height, width = like.shape[-2:]
-        return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
+        return draw_round(landmarks.xy, self.variance, like.shape[-2:], self.grid)

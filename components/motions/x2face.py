@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import Tensor, nn
 
@@ -11,9 +11,7 @@ from components.ops.grid import at_least_float32, plane
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @MOTIONS.register_module("motions/x2face")

@@ -5,6 +5,7 @@ Legend: B batch, K landmarks, h w size of the input maps, H W size of the render
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 import torch
@@ -123,6 +124,15 @@ def draw_gaussians(
     if kernel == "rational":
         return 1 / (1 + sq_distance)
     return torch.exp(-sq_distance.clamp(max=MAX_EXPONENT))
+
+
+def draw_round(
+    xy: Tensor, variance: float, size: Sequence[int], grid: Grid = "half_pixel"
+) -> Tensor:
+    """Draw exp(-d^2 / (2 variance)) around points (B, K, 2), round in maps of (height, width)."""
+    height, width = size
+    cov = circular(xy, 2 * variance, int(width) / int(height))  # in a trace, sizes are tensors
+    return draw_gaussians(xy, cov, height, width, "exponential", grid)
 
 
 def normalise(maps: Tensor, by: float | Literal["sum"]) -> Tensor:

@@ -5,6 +5,21 @@ from __future__ import annotations
 import torch
 from torch import Tensor
 
+from components.ops.grid import at_least_float32
+
+MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude
+
+
+def split_gaussian(parameters: Tensor) -> tuple[Tensor, Tensor]:
+    """Return the mean and the log variance (..., N) that a network gives as (..., 2 N)."""
+    mean, log_var = at_least_float32(parameters).chunk(2, dim=-1)
+    return mean, log_var.clamp(-MAX_LOG_VAR, MAX_LOG_VAR)
+
+
+def reparameterize(mean: Tensor, log_var: Tensor, noise: Tensor) -> Tensor:
+    """Return the sample of a normal distribution for standard normal noise."""
+    return mean + (log_var / 2).exp() * noise
+
 
 def kl_divergence(
     mean: Tensor, log_var: Tensor, other_mean: Tensor, other_log_var: Tensor

@@ -18,6 +18,15 @@ from components.ops.image.isotropic import axis_scales, to_isotropic
 _MIN_SQ_LENGTH = 1e-6  # squared length below which a segment is a point
 
 
+def adjacency(limbs: Sequence[Sequence[int]]) -> Tensor:
+    """Return 1 for each limb (N, N), with N one more than the highest landmark."""
+    count = 1 + max(map(max, limbs))
+    strengths = torch.zeros(count, count)
+    first, second = zip(*limbs)
+    strengths[first, second] = strengths[second, first] = 1
+    return strengths
+
+
 def squared_distances(
     xy: Tensor,
     edges: Sequence[Sequence[int]],

@@ -13,9 +13,8 @@ from typing import Literal
 import torch
 from torch import Tensor
 
-from components.ops.backend.float64 import to_float64
 from components.ops.backend.tracing import is_traced
-from components.ops.backend.transfer import indices, upload
+from components.ops.backend.transfer import indices, to_float64, upload
 from components.ops.grid import Grid, axis, plane
 from components.ops.image.isotropic import (
     aspect_ratio,

@@ -56,9 +56,7 @@ class Gru(nn.Module):
         self.gru = recurrent.GRU(state_dim * num_landmarks, width, batch_first=True)
         self.linear = nn.Linear(width, state_dim * num_landmarks)
         if condition_key:
-            self.add_module(
-                "condition", Condition(condition_key, condition_values, self.gru.input_size)
-            )
+            self.condition = Condition(condition_key, condition_values, self.gru.input_size)
 
     def forward(self, states: Tensor, steps: int, condition: Tensor | None = None) -> Tensor:
         context = at_least_float32(states).flatten(2)  # (B, T, S K)

@@ -12,11 +12,9 @@ from components.layers.condition import Condition, add_condition
 from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
-from components.ops.latent_noise import kl_divergence
+from components.ops.latent_noise import kl_divergence, reparameterize, split_gaussian
 from registry.conditions import only_with
 from registry.roles import PREDICTORS
-
-MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude
 
 
 @PREDICTORS.register_module("predictors/learned_prior")
@@ -68,9 +66,7 @@ class LearnedPrior(nn.Module):
         self.guess, self.tell = (nn.Linear(width, 2 * latent) for _ in range(2))
         self.divergence: Tensor | None = None
         if condition_key:
-            self.add_module(
-                "condition", Condition(condition_key, condition_values, self.lstm.input_size)
-            )
+            self.condition = Condition(condition_key, condition_values, self.lstm.input_size)
 
     def forward(
         self,
@@ -87,31 +83,21 @@ class LearnedPrior(nn.Module):
             noise = upload(torch.randn(shape), state) if self.training else state.new_zeros(shape)
         past_noise, future_noise = noise.tensor_split((past.shape[1],), dim=1)
 
-        posterior = _split_gaussian(self.tell(self.posterior(future)[0]))
+        posterior = split_gaussian(self.tell(self.posterior(future)[0]))
         hidden, prior_state = self.prior(past)
-        self.divergence = kl_divergence(*posterior, *_split_gaussian(self.guess(hidden)))
+        self.divergence = kl_divergence(*posterior, *split_gaussian(self.guess(hidden)))
         velocity = torch.diff(past, dim=1, prepend=past[:, :1])
-        inputs = torch.cat((past, velocity, _reparameterize(*posterior, past_noise)), dim=-1)
+        inputs = torch.cat((past, velocity, reparameterize(*posterior, past_noise)), dim=-1)
         hidden, lstm_state = self.lstm(add_condition(inputs, self, condition))
         predicted = [past + self.linear(hidden)]
 
         previous, current = state[:, -2:][:, :1], state[:, -1:]
         for step_noise in future_noise.unbind(dim=1):
             hidden, prior_state = self.prior(current, prior_state)
-            latent = _reparameterize(*_split_gaussian(self.guess(hidden)), step_noise[:, None])
+            latent = reparameterize(*split_gaussian(self.guess(hidden)), step_noise[:, None])
             inputs = torch.cat((current, current - previous, latent), dim=-1)
             hidden, lstm_state = self.lstm(add_condition(inputs, self, condition), lstm_state)
             predicted.append(current + self.linear(hidden))
             previous = current
             current = predicted[-1] if feedback is None else feedback(predicted[-1])
         return torch.cat(predicted, dim=1).unflatten(2, states.shape[2:])
-
-
-def _split_gaussian(params: Tensor) -> tuple[Tensor, Tensor]:
-    """Return mean and log variance."""
-    mean, log_var = at_least_float32(params).chunk(2, dim=-1)
-    return mean, log_var.clamp(-MAX_LOG_VAR, MAX_LOG_VAR)
-
-
-def _reparameterize(mean: Tensor, log_var: Tensor, noise: Tensor) -> Tensor:
-    return mean + (log_var / 2).exp() * noise

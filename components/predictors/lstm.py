@@ -50,7 +50,7 @@ class Lstm(nn.Module):
         self.lstm = recurrent.LSTM(2 * state_dim, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)
         if condition_key:
-            self.add_module("condition", Condition(condition_key, condition_values, 2 * state_dim))
+            self.condition = Condition(condition_key, condition_values, 2 * state_dim)
 
     def forward(self, states: Tensor, steps: int, condition: Tensor | None = None) -> Tensor:
         state = at_least_float32(states).flatten(2)  # (B, T, S K)

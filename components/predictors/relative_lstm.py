@@ -74,7 +74,7 @@ class RelativeLstm(nn.Module):
             self.head.weight.mul_(0.1)
             self.head.bias.zero_()
         if condition_key:
-            self.add_module("condition", Condition(condition_key, condition_values, width))
+            self.condition = Condition(condition_key, condition_values, width)
 
     def forward(self, states: Tensor, steps: int, condition: Tensor | None = None) -> Tensor:
         context = at_least_float32(states)

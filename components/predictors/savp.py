@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -14,16 +14,13 @@ from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
-from components.ops.latent_noise import kl_divergence
+from components.ops.latent_noise import kl_divergence, reparameterize, split_gaussian
 from registry.conditions import only_with
 from registry.roles import PREDICTORS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 KERNEL_SIZE, NUM_KERNELS = 5, 4  # predicted (CDNA) kernels
 MIN_KERNEL_WEIGHT = 1e-12  # before a kernel is normalised
-MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude
 
 Memory = list[tuple[Tensor, Tensor] | None]
 
@@ -93,15 +90,12 @@ class Savp(nn.Module):
             )
 
     def forward(self, frames: Tensor, steps: int, noise: Tensor | None = None) -> Tensor:
-        real_frames = frames.unbind(dim=1)
+        real_frames = frames.unbind(dim=1)[: self.train_context if self.training else None]
         latents = self._sample_latents(frames, steps, noise)
         memory: Memory = [None] * len(self.memories)
         predicted: list[Tensor] = []
         for t, latent in enumerate(latents.unbind(dim=1)):
-            use_real = t < (
-                min(self.train_context, len(real_frames)) if self.training else len(real_frames)
-            )
-            image = real_frames[t] if use_real else predicted[-1]
+            image = real_frames[t] if t < len(real_frames) else predicted[-1]
             predicted.append(self._predict_frame(image, real_frames[0], latent, memory))
         return torch.stack(predicted, dim=1)
 
@@ -115,13 +109,10 @@ class Savp(nn.Module):
             return noise
         if num_pairs:
             pairs = torch.cat((frames[:, :-1], frames[:, 1:]), dim=2).flatten(0, 1)
-            posterior = at_least_float32(self.posterior(2 * pairs - 1)).unflatten(
-                0, (batch, num_pairs)
-            )
-            mean, log_var = posterior.chunk(2, dim=-1)
-            log_var = log_var.clamp(-MAX_LOG_VAR, MAX_LOG_VAR)
+            posterior = self.posterior(2 * pairs - 1).unflatten(0, (batch, num_pairs))
+            mean, log_var = split_gaussian(posterior)
             self.divergence = kl_divergence(mean, log_var, torch.zeros_like(mean), 0 * log_var)
-            inferred = mean + (log_var / 2).exp() * noise[:, :num_pairs]
+            inferred = reparameterize(mean, log_var, noise[:, :num_pairs])
             noise = torch.cat((inferred, noise[:, num_pairs:]), dim=1)
         latents: Tensor = self.vectors(noise)[0]
         return latents

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -10,9 +10,7 @@ from torch import Tensor, nn
 from registry.contract import Appearance, as_encoding, need
 from registry.protocols import Decoder, Encoder, Predictor
 from registry.roles import PREDICTORS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @PREDICTORS.register_module("predictors/svg")

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
-from components.ops.gaussians import circular, draw_gaussians
+from components.ops.gaussians import draw_round
 from components.ops.grid import Grid
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
@@ -53,8 +53,7 @@ class GaussianPyramid(nn.Module):
         min_variance = min(variance for _, variance in self.scales)
         drawn = []
         for step, variance in self.scales:
-            side, cov = self.size // step, circular(landmarks.xy, 2 * variance)  # exp(-d^2 / 2 v)
-            maps = draw_gaussians(landmarks.xy, cov, side, side, "exponential", self.grid)
+            maps = draw_round(landmarks.xy, variance, (self.size // step,) * 2, self.grid)
             maps = (min_variance / variance) ** 0.5 * maps
             drawn.append(maps.repeat_interleave(step, dim=-2).repeat_interleave(step, dim=-1))
         return torch.cat(drawn, dim=1)

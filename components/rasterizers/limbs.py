@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.backend.transfer import indices
-from components.ops.segments import squared_distances
+from components.ops.segments import adjacency, squared_distances
 from registry.contract import Landmarks
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.ports import Port, Ports
@@ -80,9 +80,4 @@ class Limbs(nn.Module):
 
     def edges(self) -> Tensor | None:
         """Return 1 for each limb (N, N), with N one more than the highest landmark; or None."""
-        if not self.limbs:
-            return None
-        strengths = torch.zeros(self.min_landmarks, self.min_landmarks)
-        first, second = zip(*self.limbs)
-        strengths[first, second] = strengths[second, first] = 1
-        return strengths
+        return adjacency(self.limbs) if self.limbs else None

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import Grid
-from components.ops.segments import nearest_squared_distance, squared_distances
+from components.ops.segments import adjacency, nearest_squared_distance, squared_distances
 from registry.contract import Landmarks
 from registry.image_size import ImageSize, as_pair, aspect_of
 from registry.ports import Port, Ports
@@ -84,11 +84,7 @@ class Skeleton(nn.Module):
 
     def edges(self) -> Tensor:
         """Return 1 for each drawn limb (N, N), with N one more than the highest landmark."""
-        count = 1 + max(map(max, self.limbs))
-        strengths = torch.zeros(count, count)
-        a, b = zip(*self.limbs)
-        strengths[a, b] = strengths[b, a] = 1
-        return strengths
+        return adjacency(self.limbs)
 
     def _intensity(self, sq_distance: Tensor) -> Tensor:
         distance = sq_distance if self.squared else (sq_distance + 1e-6).sqrt()

@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block, conv_norm_relu
 from components.layers.conv import Conv2d
+from components.layers.networks.plain_unet import PlainUNet
 
 
 class AdditiveUNet(nn.Module):
@@ -51,18 +52,15 @@ class AdditiveUNet(nn.Module):
         self.features = encoder_widths[0]
         deepest = encoder_widths[-1]
         decoder_widths = [deepest, *widths]
-        self.bottom = nn.Sequential(*conv_norm_relu(deepest, deepest, kernel=1, norm="instance"))
+        self.bottom = conv_block(deepest, deepest, kernel=1, norm="instance")
         self.skips = nn.ModuleList(
             Conv2d(size, width, 1)
             for size, width in zip(reversed(encoder_widths), decoder_widths[:-1])
         )
         self.before = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(a, b, norm="instance"))
-            for a, b in zip(decoder_widths, widths)
+            conv_block(a, b, norm="instance") for a, b in zip(decoder_widths, widths)
         )
-        self.after = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(b, b, norm="instance")) for b in widths
-        )
+        self.after = nn.ModuleList(conv_block(b, b, norm="instance") for b in widths)
         self.head = Conv2d(decoder_widths[-1], outputs, 1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
@@ -78,3 +76,19 @@ class AdditiveUNet(nn.Module):
             x = before(x + F.relu(skip(feature)))
             x = after(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=True))
         return self.head(x), features[0]
+
+
+def factorized_unet(
+    inputs: int,
+    outputs: int,
+    widths: Sequence[int],
+    down_widths: Sequence[int] | None,
+    stem_width: int,
+    downs: int,
+) -> AdditiveUNet | PlainUNet:
+    """Return the U-Net of the paper's text, or without ``down_widths`` that of its code."""
+    if down_widths is not None:
+        return PlainUNet(inputs=inputs, downs=down_widths, widths=widths, outputs=outputs)
+    return AdditiveUNet(
+        inputs=inputs, first=stem_width, downs=downs, widths=widths, outputs=outputs
+    )

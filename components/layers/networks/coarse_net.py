@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block, conv_norm_relu
 
 STRIDE = 4
 
@@ -49,8 +49,8 @@ class DeepContextBlock(nn.Module):
             *conv_norm_relu(bottom, bottom),
             *conv_norm_relu(bottom, middle),
         )
-        self.up = nn.Sequential(*conv_norm_relu(middle, width))
-        self.last = nn.Sequential(*conv_norm_relu(width, width))
+        self.up = conv_block(middle, width)
+        self.last = conv_block(width, width)
 
     def forward(self, x: Tensor) -> Tensor:
         halved = self.down(x)

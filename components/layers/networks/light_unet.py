@@ -7,7 +7,7 @@ from itertools import pairwise
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block, conv_norm_relu
 from components.layers.conv import Conv2d
 
 
@@ -31,15 +31,15 @@ class LightUNet(nn.Module):
     ) -> None:
         super().__init__()
         kernel, stride = (5, 2) if halve else (3, 1)
-        self.first = nn.Sequential(*conv_norm_relu(inputs, width, kernel=kernel, stride=stride))
+        self.first = conv_block(inputs, width, kernel=kernel, stride=stride)
         widths = [width * factor for factor in range(1, levels + 2)]
         width_pairs = list(pairwise(widths))
         self.down = nn.ModuleList(
             nn.Sequential(*conv_norm_relu(a, b, stride=2), *conv_norm_relu(b, b))
             for a, b in width_pairs
         )
-        self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in width_pairs)
-        self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in width_pairs)
+        self.before = nn.ModuleList(conv_block(b, a) for a, b in width_pairs)
+        self.after = nn.ModuleList(conv_block(a, a) for a, _ in width_pairs)
         self.head = Conv2d(width, outputs, 3, padding=1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block
 from components.layers.conv import Conv2d
 
 
@@ -36,10 +36,10 @@ class PlainUNet(nn.Module):
         self.down, self.up = nn.ModuleList(), nn.ModuleList()
         channels = inputs
         for width in downs:
-            self.down.append(nn.Sequential(*conv_norm_relu(channels, width, norm="instance")))
+            self.down.append(conv_block(channels, width, norm="instance"))
             channels = width
         for width, skip in zip(widths, reversed(downs)):
-            self.up.append(nn.Sequential(*conv_norm_relu(channels, width, norm="instance")))
+            self.up.append(conv_block(channels, width, norm="instance"))
             channels = width + skip
         self.head = Conv2d(channels, outputs, 1)
 
@@ -51,6 +51,6 @@ class PlainUNet(nn.Module):
             features.append(down(x))
             x = F.max_pool2d(features[-1], 2)
         for up, skip in zip(self.up, reversed(features)):
-            x = F.interpolate(up(x), scale_factor=2, mode="bilinear", align_corners=False)
+            x = F.interpolate(up(x), scale_factor=2, mode="bilinear")
             x = torch.cat((x, skip), dim=1)
         return self.head(x), features[0]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.blocks import init_convolutions
 from components.layers.conv import Conv2d
 
 
@@ -87,8 +88,4 @@ def init_xavier_normal(module: nn.Module) -> None:
 
     Source: lorenz sec 4
     """
-    for layer in module.modules():
-        if isinstance(layer, (nn.Conv2d, nn.ConvTranspose2d)):
-            nn.init.xavier_normal_(layer.weight)
-            if layer.bias is not None:
-                nn.init.zeros_(layer.bias)
+    init_convolutions(module, nn.init.xavier_normal_)

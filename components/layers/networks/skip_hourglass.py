@@ -56,6 +56,6 @@ class SkipHourglass(nn.Module):
             skips.append(down(F.max_pool2d(skips[-1], 2)))
         x = skips.pop()
         for skip, across, up in reversed(list(zip(skips, self.across, self.ups))):
-            x = F.interpolate(x, skip.shape[-2:], mode="bilinear", align_corners=False)
+            x = F.interpolate(x, skip.shape[-2:], mode="bilinear")
             x = up(x) + across(skip)
         return x

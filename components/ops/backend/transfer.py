@@ -1,4 +1,4 @@
-"""Copies from the host for which it does not wait.
+"""Copies between host and device; above all, uploads for which the host does not wait.
 
 ``Tensor.to``, ``new_tensor`` and indexing with a list return only once a GPU has finished all its
 queued work, and the GPU then idles until the host has queued more.
@@ -44,3 +44,8 @@ class NonBlockingUploads(TorchFunctionMode):
         if is_move and not kwargs:
             return upload(*args)
         return func(*args, **(kwargs or {}))
+
+
+def to_float64(tensor: Tensor) -> Tensor:
+    """Return a tensor in float64, on the CPU if its device is MPS, which lacks that type."""
+    return (tensor.cpu() if tensor.is_mps else tensor).double()

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 
 
 def psnr(image: Tensor, target: Tensor) -> Tensor:

@@ -68,7 +68,7 @@ def resize(maps: Tensor, size: Sequence[int]) -> Tensor:
 def _interpolation(length: int, new_length: int, like: Tensor) -> Tensor:
     """Return the matrix (length, new_length) that interpolates linearly."""
     eye = torch.eye(length, dtype=like.dtype, device=like.device)
-    return F.interpolate(eye[None], new_length, mode="linear", align_corners=False)[0]
+    return F.interpolate(eye[None], new_length, mode="linear")[0]
 
 
 def _coverage(length: int, new_length: int, like: Tensor) -> Tensor:

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 
 MIN_FOREGROUND = 1e-3  # so that an image without the object still has landmarks
 NUM_BORDER_NEIGHBOURS = 5
