@@ -96,7 +96,7 @@ def short_summaries():
     with pytest.MonkeyPatch.context() as patch:
         for module, name, size in (
             (out_of_distribution, "fit_ood_detector", {"images": 8}),
-            (summary, "draw_dataset_frames", {"frames": 2}),
+            (summary, "draw_frames", {"frames": 2}),
         ):
             patch.setattr(module, name, partial(getattr(module, name), **size))
         yield

@@ -57,12 +57,8 @@ class Progress(Hook):  # type: ignore[misc]
         self.scalars = self.folder / "scalars.jsonl"
         if runner.iter and self.scalars.is_file():
             # a killed run may have left an incomplete last line
-            lines = [
-                line
-                for line in self.scalars.read_text(encoding="utf-8").splitlines()
-                if line.endswith("}")
-            ]
-            records = [json.loads(line) for line in lines]
+            lines = self.scalars.read_text(encoding="utf-8").splitlines()
+            records = [json.loads(line) for line in lines if line.endswith("}")]
             self.records = [record for record in records if record["iteration"] <= runner.iter]
         text = "".join(json.dumps(record) + "\n" for record in self.records)
         with atomic_write(self.scalars) as temporary:

@@ -19,7 +19,7 @@ from components.diagnostics.verdict import judge_landmarks
 from components.rendering.animation import as_renders
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
-from components.visualization.predictions import draw_dataset_frames, draw_frames, draw_test_errors
+from components.visualization.predictions import draw_frames, draw_test_errors
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
@@ -133,7 +133,7 @@ class Summary(Hook):  # type: ignore[misc]
         if name is None:
             return {}
         file = "training_frames.gif" if name == "train" else "held_out.gif"
-        frames = progress_bar(draw_dataset_frames(job, name), f"drawing {file}")
+        frames = progress_bar(draw_frames(job.evaluated(), job.datasets(name)), f"drawing {file}")
         draws = not {"render", "frames"}.isdisjoint(job.module.pipeline.infers)
         draws = draws or any(hasattr(job.module.pipeline, n) for n in ("renderer", "forecast"))
         write_gif(job.work_dir / file, frames, fps=12, synthetic=draws)
@@ -147,12 +147,10 @@ class Summary(Hook):  # type: ignore[misc]
 
 
 def _choose_drawn_split(pipeline: Any, datasets: Any) -> str | None:
-    splits = ("test", "val", "train") if pipeline.infers else ()
-    return next((name for name in splits if _has_images(datasets(name))), None)
-
-
-def _has_images(dataset: Any) -> bool:
-    return dataset is not None and getattr(dataset, "has_images", True)
+    for name in ("test", "val", "train") if pipeline.infers else ():
+        if datasets(name) is not None and getattr(datasets(name), "has_images", True):
+            return name
+    return None
 
 
 def summarize_setup(job: Any, start: int) -> Iterator[str]:
@@ -176,7 +174,7 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
     yield from describe_schedule_notes(job)
-    if job.left_out and not _lacks_test_data(job):  # it is not too late to supply what is missing
+    if not _lacks_test_data(job):  # it is not too late to supply what is missing
         yield from describe_skipped_scores(job)
 
 
@@ -231,10 +229,7 @@ def describe_skipped_scores(job: Any) -> list[str]:
     if _lacks_test_data(job):
         reason = job.left_out[0].values["reason"]
         return [f"the run is not scored, as {reason}. Only scoring needs test data."]
-    notes = job.left_out or (
-        [] if job.scored else ["no scores: the config has no evaluate section"]
-    )
-    return [f"left out: {note}" for note in notes]
+    return [f"left out: {note}" for note in job.left_out]
 
 
 def _lacks_test_data(job: Any) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import torch
@@ -46,13 +45,10 @@ class Validation(Hook):  # type: ignore[misc]
             raise ConfigError(f"train.evaluate_every: {'; '.join(notes)}.")
         protocol, metric = next(iter(self.metrics.items()))
         self.sign = -1 if metric.higher_is_better else 1
-        if runner.iter:  # a resumed run competes with what it reached before
-            lines = (self.job.work_dir / "scalars.jsonl").read_text(encoding="utf-8").splitlines()
-            records = [
-                record for line in lines if f"val_{protocol}" in (record := json.loads(line))
-            ]
-            scores = [self.sign * record[f"val_{protocol}"] for record in records]
-            self.best = min(scores, default=self.best)
+        # a resumed run competes with what it reached before
+        key = f"val_{protocol}"
+        scores = [self.sign * record[key] for record in job.progress.records if key in record]
+        self.best = min(scores, default=self.best)
 
     def after_train_iter(
         self, runner: Any, batch_idx: int, data_batch: Any = None, outputs: Any = None

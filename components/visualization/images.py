@@ -30,24 +30,16 @@ def to_uint8(image: Tensor) -> np.ndarray:
     )
 
 
-def aspect_ratio(sizes: Tensor | None) -> float:
-    """Return the width / height at which the square images of a batch look undistorted.
-
-    Args:
-        sizes: ``Batch.size``, (B, 2) width and height in original pixels. Tiles of a grid share one
-            shape, so the median is used. The ratio is 1 if they are unknown.
-    """
-    if sizes is None:
-        return 1.0
-    return float((sizes[:, 0] / sizes[:, 1]).median().clamp(1 / MAX_ASPECT_RATIO, MAX_ASPECT_RATIO))
-
-
 def pixel_aspect(batch: Any) -> float:
-    """Return width / height of a pixel of a batch's images, as it is in the originals."""
+    """Return width / height of a pixel of a batch's images, as it is in the originals.
+
+    Tiles of a grid share one shape, so the median of ``batch.size`` is used; 1 without that.
+    """
     if batch.size is None:
         return 1.0
     height, width = (batch.frames if batch.driving is None else batch.driving).shape[-2:]
-    return aspect_ratio(batch.size) / float(width / height)
+    aspect = (batch.size[:, 0] / batch.size[:, 1]).median()
+    return float(aspect.clamp(1 / MAX_ASPECT_RATIO, MAX_ASPECT_RATIO)) / float(width / height)
 
 
 def enlarge(image: Tensor, scale: int, aspect: float = 1.0) -> np.ndarray:

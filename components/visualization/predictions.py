@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import cv2
@@ -15,7 +15,7 @@ from components.rendering.animation import as_renders, start_animation
 from components.visualization.images import add_border, enlarge, pixel_aspect
 from components.visualization.landmarks import make_palette, overlay
 from registry.config.sections import parse_section
-from registry.contract import Outputs, need
+from registry.contract import need
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
 from registry.protocols import Forecasts
 
@@ -61,9 +61,8 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
     groups = [order[:4], order[middle : middle + 4], order[-4:]]
     limit = parse_section(job.cfg, "evaluate").max_items
     indices = np.array(evenly_spaced(len(dataset), limit))[np.concatenate(groups)].tolist()
-    batch: Any = to_batch(
-        next(iter(iter_batches(dataset, indices, len(indices)))), torch.device("cpu")
-    )
+    [arrays] = iter_batches(dataset, indices, len(indices))
+    batch: Any = to_batch(arrays, torch.device("cpu"))
     scale, aspect = max(1, 256 // batch.driving.shape[-1]), pixel_aspect(batch)
     cells = [enlarge(image, scale, aspect) for image in batch.driving]
     side = np.array(cells[0].shape[1::-1])
@@ -82,41 +81,29 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
     )
 
 
-def _try_animation(pipeline: Any, source: Tensor) -> Callable[[Tensor], Outputs] | None:
-    """Return the function that animates a source (1, 3, H, W); None if the pipeline cannot."""
-    model = as_renders(pipeline)
-    return None if model is None else start_animation(model, source, None)
-
-
-def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.ndarray]:
+@torch.no_grad()
+def draw_frames(pipeline: Any, dataset: Any, frames: int = 48) -> Iterator[np.ndarray]:
     """Yield the first frames of a dataset with landmarks, and its last image in their poses.
 
     For a pipeline that forecasts: the first clips with their forecasts.
 
     Args:
-        job: a finished run whose pipeline infers.
-        name: dataset: ``test``, ``val`` or ``train``.
+        pipeline: one that infers, in evaluation mode.
+        dataset: of images or clips.
         frames: number of frames to show.
     """
-    return draw_frames(job.evaluated(), job.datasets(name), frames)
-
-
-@torch.no_grad()
-def draw_frames(pipeline: Any, dataset: Any, frames: int) -> Iterator[np.ndarray]:
-    """Yield what :func:`draw_dataset_frames` does, for a pipeline in evaluation mode."""
     device = next(pipeline.parameters()).device
     aspect = None  # that of the first batch: the frames of a GIF have one size
-    is_forecast = isinstance(pipeline, Forecasts)
-    if is_forecast:
+    if isinstance(pipeline, Forecasts):
         for arrays in iter_batches(dataset, range(min(4, len(dataset))), batch_size=1):
             batch: Any = to_batch(arrays, device)
             aspect = aspect or pixel_aspect(batch)
             yield from forecast_frames(batch.frames[0], pipeline.infer(batch).frames[0], aspect)
         return
-    last_item: Any = to_batch(
-        next(iter(iter_batches(dataset, [len(dataset) - 1], batch_size=1))), device
-    )
-    animate = None if last_item.source is None else _try_animation(pipeline, last_item.source)
+    [last] = iter_batches(dataset, [len(dataset) - 1], batch_size=1)
+    last_item: Any = to_batch(last, device)
+    model = None if last_item.source is None else as_renders(pipeline)
+    animate = None if model is None else start_animation(model, last_item.source, None)
     for arrays in iter_batches(dataset, range(min(frames, len(dataset))), batch_size=16):
         batch = to_batch(arrays, device)
         images, aspect = batch.driving, aspect or pixel_aspect(batch)

@@ -79,7 +79,7 @@ def inputs(tmp_path_factory):
 def shorten_summaries(patch):
     for module, name, size in (
         (out_of_distribution, "fit_ood_detector", {"images": 4}),
-        (summary, "draw_dataset_frames", {"frames": 2}),
+        (summary, "draw_frames", {"frames": 2}),
     ):
         patch.setattr(module, name, partial(getattr(module, name), **size))
 

@@ -623,7 +623,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
     monkeypatch.setattr(validation, "build_split_metrics", lambda *a: ({"m": metric}, []))
     monkeypatch.setattr(validation, "score_predictors", lambda *a: {"trained": {"m": metric}})
     monkeypatch.setattr(validation, "make_predictor", lambda *a: None)
-    (tmp_path / "scalars.jsonl").write_text('{"loss": 1.0}\n{"iteration": 1, "val_m": 50.0}\n')
+    records = [{"loss": 1.0}, {"iteration": 1, "val_m": 50.0}] if resumed else []
     kept, pipeline = [], torch.nn.Linear(1, 1)
     job = SimpleNamespace(
         cfg={},
@@ -631,7 +631,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
         work_dir=tmp_path,
         data=SimpleNamespace(val={}),
         evaluated=lambda: pipeline,
-        progress=SimpleNamespace(record=lambda line: None, say=lambda text: None),
+        progress=SimpleNamespace(records=records, record=lambda line: None, say=lambda text: None),
         save_weights=lambda done, name: kept.append(done),
     )
     runner = SimpleNamespace(job=job, rank=0, iter=int(resumed), max_iters=4)

@@ -335,7 +335,7 @@ def test_a_rate_that_is_not_lowered_in_time_is_said(tmp_path, capsys):
     [
         (True, [], []),
         (True, ["no regression: x"], ["left out: no regression: x"]),
-        (False, [], ["left out: no scores: the config has no evaluate section"]),
+        (False, [], []),
     ],
 )
 def test_what_is_left_out_is_said(scored, notes, expected):
