@@ -70,6 +70,21 @@ def predict_with_grad(pipeline: Any, images: Tensor) -> Outputs:
     return cast(Outputs, predict(pipeline, images))
 
 
+def split_clip(batch: Batch, context: int) -> tuple[Tensor, int]:
+    """Return the first frames (B, context, 3, H, W) of a batch of clips, and how many follow.
+
+    Raises:
+        ValueError: none follows.
+    """
+    clip = need(batch, "frames", "a dataset of clips (data.test)")
+    if clip.shape[1] <= context:
+        raise ValueError(
+            f"nothing is left to predict in clips of {clip.shape[1]} frames, of which {context} "
+            "are given. Increase data.test.length."
+        )
+    return clip[:, :context], clip.shape[1] - context
+
+
 def _last_steps(series: Tensor | None, steps: int) -> Any:
     """Return the end (B, steps, ...) of a series (B, T, ...); None if it is shorter."""
     return None if series is None or series.shape[1] < steps else series[:, -steps:]
@@ -198,15 +213,8 @@ class BasePipeline(nn.Module):
     def _infer_clip(self, batch: Batch) -> Outputs:
         if not (forecast := find_method(self, "forecast")):
             return self(batch)
-        clip = need(batch, "frames")
-        num_given = getattr(self, "frames", 1)
-        steps = clip.shape[1] - num_given
-        if steps < 1:
-            raise ValueError(
-                f"nothing is left to forecast in clips of {clip.shape[1]} frames, of which "
-                f"{num_given} are given. Increase the length of the clips."
-            )
-        inputs = [clip[:, :num_given], steps]
+        context, steps = split_clip(batch, getattr(self, "frames", 1))
+        inputs = [context, steps]
         if (layer := find_condition(self)) and accepts(forecast, *inputs, None):
             inputs.append(need(batch, f"extra.{layer.key}"))
         outputs = Outputs()
@@ -242,10 +250,9 @@ class BasePipeline(nn.Module):
         for name, parameter in self.named_parameters():
             part = name.partition(".")[0]
             if parameter.requires_grad:
-                groups.setdefault(part if part in critics else self.main_group, []).append(
-                    parameter
-                )
-        return {name: group for name, group in groups.items() if group}
+                group = part if part in critics else self.main_group
+                groups.setdefault(group, []).append(parameter)
+        return {name: members for name, members in groups.items() if members}
 
     def _find_critics(self) -> tuple[str, ...]:
         slots = get_slots(type(self)).items()

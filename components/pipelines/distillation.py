@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
 import torch
 from torch import Tensor
 
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.data.landmark_cache import fingerprint
 from components.data.pseudo_labels import PseudoLabelled, shrink
+from components.training.fit_encoder import read_prior_poses
 from components.wiring.connections import connect_detector
 from registry.contract import Batch, Landmarks, Outputs, need, nested
-from registry.data.loader import RunCache, evenly_spaced, prior_subset
+from registry.data.loader import RunCache
 from registry.errors import ConfigError
 from registry.protocols import Bottleneck, Encoder, Pipeline, ShapePrior
 from registry.roles import PIPELINES
@@ -101,14 +101,18 @@ class Distillation(BasePipeline):
         if self.teacher is None:
             return dataset
         key, device = fingerprint(self.teacher.state_dict(), ""), next(self.parameters()).device
-        poses = None if self.prior is None else _complete_poses(cache)
+        if self.prior is not None and cache.prior is None:
+            raise ConfigError("model.prior needs poses. Add data.prior, such as datasets/poses.")
         items = PseudoLabelled(
             dataset, self._teacher_landmarks, key, device, cache, self.input_size
         )
-        if self.prior is not None and poses is not None:
+        if self.prior is not None:
+            poses = read_prior_poses(cache.prior, cache.prior_size, cache.seed, MAX_POSES)
             landmarks = torch.from_numpy(items.xy)
             try:
-                self.prior.learn_unpaired(landmarks, poses)
+                self.prior.learn_unpaired(
+                    landmarks, torch.empty(0) if poses is None else poses.float()
+                )
             except ValueError as error:
                 raise ConfigError(f"model.prior: {error}.") from error
             items.xy = self.prior(landmarks.to(device)).detach().float().cpu().numpy()
@@ -125,12 +129,3 @@ class Distillation(BasePipeline):
         return {
             "teacher": lambda batch: Outputs(landmarks=Landmarks(xy=self._teach(batch.driving)))
         }
-
-
-def _complete_poses(cache: RunCache) -> Tensor:
-    """Return the poses (P, J, 2) of ``data.prior`` that have all their keypoints."""
-    if cache.prior is None:
-        raise ConfigError("model.prior needs poses. Add data.prior, such as datasets/poses.")
-    indices = prior_subset(len(cache.prior), cache.prior_size, cache.seed)
-    poses = (cache.prior.keypoints(int(indices[i])) for i in evenly_spaced(len(indices), MAX_POSES))
-    return torch.from_numpy(np.array([pose for pose in poses if pose is not None], np.float32))

@@ -55,7 +55,6 @@ class FeatureReconstruction(BasePipeline):
         sees the skeleton drawn from the landmarks, not a pose image that precedes them
     """
 
-    _encodes_source = False
     critic_parts = ("prior",)
 
     def __init__(

@@ -9,7 +9,7 @@ from torch import nn
 from components.layers.pretrained.backbone import freeze_first
 from components.pipelines.detector import Detector
 from components.pipelines.frozen_features import FrozenFeatures
-from components.training.parameter_groups import with_other_parameters
+from components.training.parameter_groups import group_parameters
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
 
@@ -50,6 +50,4 @@ class Finetuning(FrozenFeatures):
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the parameters of the heads, and the trained ones of the backbone."""
-        backbone = [p for p in self.encoder.backbone.parameters() if p.requires_grad]
-        groups = {"head": list(self.encoder.heads.parameters()), "backbone": backbone}
-        return with_other_parameters(self, groups)
+        return group_parameters(self, head=[self.encoder.heads], backbone=[self.encoder.backbone])

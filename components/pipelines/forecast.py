@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.base_pipeline import BasePipeline, predict_with_grad
+from components.base_pipeline import BasePipeline, predict_with_grad, split_clip
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
 from components.ops.image.rescale import enlarge
@@ -19,7 +19,7 @@ from components.ops.regions import find_silhouette
 from components.rendering.animation import RenderingMixin, as_renders, find_poses
 from components.rendering.context_background import context_background
 from components.rendering.methods import find_layer_names
-from components.training.parameter_groups import with_other_parameters
+from components.training.parameter_groups import group_parameters
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
@@ -139,9 +139,9 @@ class Forecast(RenderingMixin, BasePipeline):
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the predictor's parameters, and those that a subclass adds."""
-        critics = {k: v for k, v in super().parameter_groups().items() if k != self.main_group}
-        groups = {"predictor": list(self.predictor.parameters()), **critics}
-        return with_other_parameters(self, groups)
+        names = [name for name in super().parameter_groups() if name != self.main_group]
+        critics = {name: [getattr(self, name)] for name in names}
+        return group_parameters(self, predictor=[self.predictor], **critics)
 
     @torch.no_grad()
     def read(self, frames: Tensor) -> Tensor:
@@ -292,31 +292,19 @@ class Forecast(RenderingMixin, BasePipeline):
 
     def copy_last(self, batch: Batch) -> Outputs:
         """Predict no motion: repeat the last context frame and its state."""
-        frames, states, steps = self._split_clip(batch)
+        frames, steps = split_clip(batch, self.context)
+        states = self.read(need(batch, "frames"))
         repeated = states[:, self.context - 1 : self.context].expand(-1, steps, -1, -1)
         frames = frames[:, -1:].expand(-1, steps, -1, -1, -1)
         return Outputs(states=repeated, true_states=states[:, self.context :], frames=frames)
 
     @torch.no_grad()
     def _rollout(self, batch: Batch, predictor: Callable[[Tensor, int], Tensor]) -> Outputs:
-        frames, states, steps = self._split_clip(batch)
+        context, steps = split_clip(batch, self.context)
+        states = self.read(need(batch, "frames"))
         predicted = predictor(states[:, : self.context], steps)[:, -steps:]
-        return Outputs(
-            states=predicted,
-            true_states=states[:, self.context :],
-            frames=torch.stack(list(self._iter_renders(frames, predicted)), dim=1),
-        )
-
-    def _split_clip(self, batch: Batch) -> tuple[Tensor, Tensor, int]:
-        """Return the context frames, the states of all frames, and the prediction horizon."""
-        frames = need(batch, "frames", "a dataset of clips (data.test)")
-        steps = frames.shape[1] - self.context
-        if steps < 1:
-            raise ValueError(
-                f"pipelines/forecast: nothing is left to predict in clips of {frames.shape[1]} "
-                f"frames, of which {self.context} are given. Increase data.test.length."
-            )
-        return frames[:, : self.context], self.read(frames), steps
+        frames = torch.stack(list(self._iter_renders(context, predicted)), dim=1)
+        return Outputs(states=predicted, true_states=states[:, self.context :], frames=frames)
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
         """Return the states of all frames of a dataset, so that training needs no images.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
@@ -14,7 +15,7 @@ from components.ops.image.rescale import resize, shrink
 from components.rendering.methods import compositor_layers
 from components.rendering.relative_motion import expand_batch, feature_pairs
 from components.training.gan_single_backward import critic_scores
-from components.training.parameter_groups import with_other_parameters
+from components.training.parameter_groups import group_parameters
 from components.wiring.conform import check_colour_channels, conform_drawing
 from components.wiring.connections import (
     connect_compositor,
@@ -25,7 +26,7 @@ from components.wiring.connections import (
 )
 from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
-from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, map_tensors, need, nested
+from registry.contract import Batch, Landmarks, Outputs, map_tensors, need, nested
 from registry.ports import get_ports
 from registry.protocols import (
     BackgroundMotion,
@@ -40,6 +41,8 @@ from registry.protocols import (
 from registry.roles import PIPELINES
 
 IMAGE_FIELDS = ("deformed", "render")
+# a source, its reduction to the working size, its landmarks, and the decoder's features of it
+Encoded = tuple[Tensor, Tensor, Landmarks, Any]
 
 
 @PIPELINES.register_module("pipelines/motion_transfer")
@@ -137,44 +140,30 @@ class MotionTransfer(RenderingPipeline):
     def forward(self, batch: Batch) -> Outputs:
         """Return all outputs that the losses use."""
         driving, source = need(batch, "driving"), need(batch, "source")
-
-        reduced = self._reduce(source)
         if self.joint:
-            both = self.find_landmarks(torch.cat((reduced, self._reduce(driving))))
+            both = self.find_landmarks(torch.cat((self._reduce(source), self._reduce(driving))))
             source_landmarks = map_tensors(both, lambda tensor: tensor.chunk(2)[0])
             landmarks = map_tensors(both, lambda tensor: tensor.chunk(2)[1])
         else:
-            source_landmarks = self.find_landmarks(reduced)
-            landmarks = self.find_landmarks(driving)
-        background_motion = self._background_motion(source, driving)
-        motion = self.motion(reduced, landmarks, source_landmarks, *background_motion)  # T_{S<-D}
-        features = self.decoder.encode(source)
-        render, layers = self._render(source, features, motion, landmarks, source_landmarks)
+            source_landmarks, landmarks = self.find_landmarks(source), self.find_landmarks(driving)
+        background = self._background_motion(source, driving)
+        encoded = self._encode(source, source_landmarks)
+        outputs = self._reconstruct(encoded, landmarks, *background)
 
-        outputs: dict[str, Any] = {}
-        if background_motion:
-            inverse_motion = self._background_motion(driving, source)
-            outputs["background"] = torch.stack((*background_motion, *inverse_motion), dim=1)
+        further: dict[str, Any] = {}
+        if background:
+            inverse = self._background_motion(driving, source)
+            further["background"] = torch.stack((*background, *inverse), dim=1)
         if self.match_features:
-            pairs = feature_pairs(self.decoder, features, driving, motion)
-            outputs["moved_features"], outputs["driving_features"] = zip(*pairs)
+            pairs = feature_pairs(self.decoder, encoded[-1], driving, need(outputs, "motion"))
+            further["moved_features"], further["driving_features"] = zip(*pairs)
         if batch.warped is not None:
-            outputs["warped_landmarks"] = self.find_landmarks(batch.warped)
+            further["warped_landmarks"] = self.find_landmarks(batch.warped)
         if self.image_critic is not None:
-            target = need(batch, "target")
-            condition = self._critic_condition(landmarks)
-            if "condition" in get_ports(self.image_critic):
-                condition = tuple(resize(drawn, render.shape[-2:]) for drawn in condition)
-            outputs["image_critic"] = critic_scores(self.image_critic, render, target, *condition)
-        return Outputs(
-            landmarks=landmarks,
-            source_landmarks=source_landmarks,
-            motion=motion,
-            deformed=self.decoder.deform(source, motion),
-            render=render,
-            layers=layers,
-            **outputs,
-        )
+            render, target = need(outputs, "render"), need(batch, "target")
+            condition = self._critic_condition(landmarks, render)
+            further["image_critic"] = critic_scores(self.image_critic, render, target, *condition)
+        return replace(outputs, **further)
 
     @staticmethod
     def connect_parts(wiring: Wiring) -> None:
@@ -200,24 +189,30 @@ class MotionTransfer(RenderingPipeline):
         """Return the landmarks (B, K, 2) of images (B, 3, H, W), found at the ``working_size``."""
         return read_landmarks(self.bottleneck, self.encoder(self._reduce(images)))
 
-    def _render(
-        self,
-        source: Tensor,
-        features: Any,
-        motion: Motion,
-        landmarks: Landmarks,
-        source_landmarks: Landmarks,
-    ) -> tuple[Tensor, Layers | None]:
-        decoded = self.decoder.decode(features, motion)
-        if self.compositor is None or self.rasterizer is None:
-            return decoded, None
-        drawn, source_drawn = (
-            conform_drawing(
-                self.compositor, self.rasterizer(pose), source, getattr(self.rasterizer, "blank", 0)
+    def _encode(self, source: Tensor, landmarks: Landmarks) -> Encoded:
+        return source, self._reduce(source), landmarks, self.decoder.encode(source)
+
+    def _render(self, encoded: Encoded, landmarks: Landmarks, *background: Tensor) -> Outputs:
+        """Draw an encoded source in the pose of some landmarks."""
+        source, reduced, source_landmarks, features = encoded
+        motion = self.motion(reduced, landmarks, source_landmarks, *background)  # T_{S<-D}
+        render, layers = self.decoder.decode(features, motion), None
+        if self.compositor is not None and self.rasterizer is not None:
+            drawn, source_drawn = (
+                conform_drawing(
+                    self.compositor, self.rasterizer(pose), source, self.rasterizer.blank
+                )
+                for pose in (landmarks, source_landmarks)
             )
-            for pose in (landmarks, source_landmarks)
-        )
-        return self.compositor(decoded, drawn, source, source_drawn)
+            render, layers = self.compositor(render, drawn, source, source_drawn)
+        return Outputs(landmarks=landmarks, motion=motion, render=render, layers=layers)
+
+    def _reconstruct(self, encoded: Encoded, landmarks: Landmarks, *background: Tensor) -> Outputs:
+        """Return what `_render` does, with the source's landmarks and the deformed source."""
+        source, _, source_landmarks, _ = encoded
+        outputs = self._render(encoded, landmarks, *background)
+        deformed = self.decoder.deform(source, need(outputs, "motion"))
+        return replace(outputs, source_landmarks=source_landmarks, deformed=deformed)
 
     def _background_motion(self, source: Tensor, driving: Tensor) -> tuple[Tensor, ...]:
         """Return the background's affine motion as a 1-tuple; () for a static background."""
@@ -225,32 +220,25 @@ class MotionTransfer(RenderingPipeline):
             return ()
         return (self.background(self._reduce(source), self._reduce(driving)),)
 
-    def _critic_condition(self, landmarks: Landmarks) -> tuple[Tensor, ...]:
+    def _critic_condition(self, landmarks: Landmarks, render: Tensor) -> tuple[Tensor, ...]:
         """Return the critic's condition as a 1-tuple; () for an unconditional critic."""
         if self.rasterizer is None:
             return ()
         drawn = self.rasterizer(landmarks)
+        if "condition" in get_ports(self.image_critic):
+            drawn = resize(drawn, render.shape[-2:])
         return (drawn if self.through_critic else drawn.detach(),)
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the trained parameters, one group per network."""
-        groups = {
-            "detector": (self.encoder, self.bottleneck),
-            "motion": (self.motion,),
-            "generator": (self.decoder, self.compositor),
-            "background": (self.background,),
-            "image_critic": (self.image_critic,),
-        }
-        parameters = {
-            name: [p for module in modules if module is not None for p in module.parameters()]
-            for name, modules in groups.items()
-        }
-        trained = {
-            name: [p for p in group if p.requires_grad]
-            for name, group in parameters.items()
-            if group
-        }
-        return with_other_parameters(self, trained)
+        return group_parameters(
+            self,
+            detector=[self.encoder, self.bottleneck],
+            motion=[self.motion],
+            generator=[self.decoder, self.compositor],
+            background=[self.background],
+            image_critic=[self.image_critic],
+        )
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
@@ -263,22 +251,9 @@ class MotionTransfer(RenderingPipeline):
         driving = need(batch, "driving")
         if batch.source is None:
             return self.predict(driving)
-        landmarks, source_landmarks = (
-            self.find_landmarks(driving),
-            self.find_landmarks(batch.source),
-        )
-        background_motion = self._background_motion(batch.source, driving)
-        reduced, features = self._reduce(batch.source), self.decoder.encode(batch.source)
-        motion = self.motion(reduced, landmarks, source_landmarks, *background_motion)
-        render, layers = self._render(batch.source, features, motion, landmarks, source_landmarks)
-        return Outputs(
-            landmarks=landmarks,
-            source_landmarks=source_landmarks,
-            motion=motion,
-            deformed=self.decoder.deform(batch.source, motion),
-            render=render,
-            layers=layers,
-        )
+        encoded = self._encode(batch.source, self.find_landmarks(batch.source))
+        background = self._background_motion(batch.source, driving)
+        return self._reconstruct(encoded, self.find_landmarks(driving), *background)
 
     @cached_property
     def layer_names(self) -> tuple[str, ...]:
@@ -293,14 +268,10 @@ class MotionTransfer(RenderingPipeline):
             (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
             with motion, render and, if there is a compositor, layers
         """
-        reduced = self._reduce(image)
-        encoded = image, reduced, self.find_landmarks(reduced), self.decoder.encode(image)
+        encoded = self._encode(image, self.find_landmarks(image))
 
         @torch.no_grad()
         def render_poses(landmarks: Landmarks) -> Outputs:
-            source, small, source_landmarks, features = expand_batch(encoded, len(landmarks.xy))
-            motion = self.motion(small, landmarks, source_landmarks)
-            render, layers = self._render(source, features, motion, landmarks, source_landmarks)
-            return Outputs(landmarks=landmarks, motion=motion, render=render, layers=layers)
+            return self._render(expand_batch(encoded, len(landmarks.xy)), landmarks)
 
         return render_poses

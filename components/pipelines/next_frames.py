@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor
 
-from components.base_pipeline import BasePipeline
+from components.base_pipeline import BasePipeline, split_clip
 from components.layers.condition import Choice, conditioned, find_condition
 from components.ops.latent_noise import fixed_noise
 from components.training.gan_single_backward import critic_scores
@@ -89,7 +89,7 @@ class NextFrames(BasePipeline):
             Batch with frames (B, T, 3, H, W) -> Outputs with frames of T - context steps and, in
             extra, samples (B, N, T - context, 3, H, W)
         """
-        context_frames, steps = self._split_clip(batch)
+        context_frames, steps = split_clip(batch, self.context)
         extra = {}
         if self.samples:
             shape = (len(context_frames), self.context - 1 + steps, self.predictor.latent)
@@ -108,16 +108,5 @@ class NextFrames(BasePipeline):
 
     def copy_last(self, batch: Batch) -> Outputs:
         """Predict no motion: repeat the last context frame."""
-        context_frames, steps = self._split_clip(batch)
+        context_frames, steps = split_clip(batch, self.context)
         return Outputs(frames=context_frames[:, -1:].expand(-1, steps, -1, -1, -1))
-
-    def _split_clip(self, batch: Batch) -> tuple[Tensor, int]:
-        """Return the context frames and the number of frames to predict."""
-        clip = need(batch, "frames", "a dataset of clips (data.test)")
-        steps = clip.shape[1] - self.context
-        if steps < 1:
-            raise ValueError(
-                f"pipelines/next_frames: nothing is left to predict in clips of {clip.shape[1]} "
-                f"frames, of which {self.context} are given. Increase data.test.length."
-            )
-        return clip[:, : self.context], steps

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import nn
 
 from components.rendering.select_limbs import select_limbs
-from components.training.parameter_groups import with_other_parameters
+from components.training.parameter_groups import group_parameters
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Bottleneck, Rasterizer
 from registry.roles import PIPELINES
@@ -42,4 +42,4 @@ class PoseAutoencoder(nn.Module):
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the bottleneck's parameters, and those of the rasterizer if it has any."""
-        return with_other_parameters(self, {"bottleneck": list(self.bottleneck.parameters())})
+        return group_parameters(self, bottleneck=[self.bottleneck])

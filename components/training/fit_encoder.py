@@ -44,12 +44,14 @@ def is_frames(dataset: Any) -> bool:
     return type(dataset) is DATASETS.get("datasets/frames")
 
 
-def read_prior_poses(prior: Any, prior_size: int | None, seed: int) -> Tensor | None:
+def read_prior_poses(
+    prior: Any, prior_size: int | None, seed: int, limit: int = NUM_FIT_POSES
+) -> Tensor | None:
     """Return complete poses (N, K, 2) among those of ``data.prior`` that a run uses, or None."""
     if prior is None:
         return None
     used = prior_subset(len(prior), prior_size, seed)
-    poses = (prior.keypoints(int(used[i])) for i in evenly_spaced(len(used), NUM_FIT_POSES))
+    poses = (prior.keypoints(int(used[i])) for i in evenly_spaced(len(used), limit))
     complete = [torch.as_tensor(pose) for pose in poses if pose is not None]
     return torch.stack(complete) if complete else None
 

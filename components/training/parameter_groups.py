@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from typing import Any
+
 from torch import nn
 
-Groups = dict[str, list[nn.Parameter]]
 
+def group_parameters(pipeline: nn.Module, **parts: Iterable[Any]) -> dict[str, list[nn.Parameter]]:
+    """Return the trained parameters of each list of parts, and last any others as ``other``.
 
-def with_other_parameters(pipeline: nn.Module, groups: Groups) -> Groups:
-    """Return the groups, and last a group ``other`` if trainable parameters are in none of them."""
+    A part may be None. A list without any parameter gives no group.
+    """
+    groups = {}
+    for name, modules in parts.items():
+        if found := [p for part in modules if part is not None for p in part.parameters()]:
+            groups[name] = [p for p in found if p.requires_grad]
     grouped = {parameter for group in groups.values() for parameter in group}
     others = [p for p in pipeline.parameters() if p.requires_grad and p not in grouped]
     return {**groups, "other": others} if others else groups
