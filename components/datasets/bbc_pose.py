@@ -12,6 +12,7 @@ from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
 from components.data.sources.sampled_files import sample_files
+from components.data.synthetic.arguments import check_choices
 from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
@@ -59,7 +60,6 @@ class BBCPose(MapStyleDataset):
     )
     edges = ((0, 5), (0, 6), (5, 6), (5, 3), (3, 1), (6, 4), (4, 2))
     flip_pairs = ((2, 1), (4, 3), (6, 5))
-    _is_training_split = False
 
     def __init__(
         self,
@@ -70,17 +70,14 @@ class BBCPose(MapStyleDataset):
         crop: Literal["box", "square"] = "box",
         pair_range: tuple[int, int] | None = (3, 40),
     ) -> None:
-        if split not in ("train", "val", "test") or crop not in ("box", "square"):
-            raise ValueError(
-                f"datasets/bbc_pose: split={split!r} must be 'train', 'val' or 'test'; "
-                f"crop={crop!r} must be 'box' or 'square'."
-            )
+        check_choices("datasets/bbc_pose", split=(split, (*SPLIT_VIDEOS, "test")))
+        check_choices("datasets/bbc_pose", crop=(crop, ("box", "square")))
         self.root, self.image_size, self.crop = Path(root), image_size, crop
         self._is_training_split = split == "train"
         self.pair_range = pair_range if split == "train" else None
         self._joints_file = self.root / f"code/{'results' if split == 'test' else 'bbcpose'}.mat"
-        read = self._read_test if split == "test" else self._read_trainval
-        self._videos, self._frames, self._joints = read(SPLIT_VIDEOS.get(split, range(0)))
+        labels = self._read_test() if split == "test" else self._read_trainval(SPLIT_VIDEOS[split])
+        self._videos, self._frames, self._joints = labels
         unique = np.unique(self._videos, return_index=True, return_counts=True)
         spans = zip(*(column.tolist() for column in unique))
         self._spans: dict[int, tuple[int, int]] = {v: (start, count) for v, start, count in spans}
@@ -104,7 +101,7 @@ class BBCPose(MapStyleDataset):
             per_video.append((np.full(len(frames), video), frames[order], joints))
         return _cast_annotations(*(np.concatenate(columns) for columns in zip(*per_video)))
 
-    def _read_test(self, _: range) -> tuple[Array, Array, Array]:
+    def _read_test(self) -> tuple[Array, Array, Array]:
         """Return video, frame and joints of the test frames, in the order of results.mat."""
         # fields by position: gt, frames, videos
         joints, frames, videos, *_rest = self._load_mat()[0][0]

@@ -12,6 +12,7 @@ from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import check_crop, fit_affine, fit_image, fit_size, to_normalized
 from components.data.sources.sampled_files import sample_files
+from components.data.synthetic.arguments import check_choices
 from registry.data.map_style import MapStyleDataset
 from registry.roles import DATASETS
 from registry.type_aliases import Array
@@ -51,8 +52,6 @@ class CelebA(MapStyleDataset):
     edges = ((0, 2), (1, 2), (2, 3), (2, 4), (3, 4))
     flip_pairs = ((0, 1), (3, 4))
 
-    _is_training_split = False
-
     def __init__(
         self,
         *,
@@ -61,10 +60,7 @@ class CelebA(MapStyleDataset):
         image_size: int = 128,
         face_box: tuple[int, int, int, int] | None = None,
     ) -> None:
-        if split not in SPLITS:
-            raise ValueError(
-                f"datasets/celeba: split={split!r} must be one of {', '.join(SPLITS)}."
-            )
+        check_choices("datasets/celeba", split=(split, SPLITS))
         self._is_training_split = split == "train"
         self.root, self.split, self.image_size = Path(root), split, image_size
         check_crop(face_box, ALIGNED_SIZE, "datasets/celeba: face_box")
@@ -164,12 +160,11 @@ class CelebA(MapStyleDataset):
             used, in pixels of the file; name "<split>/<file without suffix>".
         """
         margin = (self._resize_size - self.image_size) // 2
-        resized = fit_image(read_image(self._path(index)), self._resize_size, crop=self._face_box)[
-            0
-        ]
-        target = resized[
-            margin : margin + self.image_size, margin : margin + self.image_size
-        ].copy()
+        resized, _ = fit_image(
+            read_image(self._path(index)), self._resize_size, crop=self._face_box
+        )
+        centre = slice(margin, margin + self.image_size)
+        target = resized[centre, centre].copy()
         points = self.keypoints(index)
         return {
             "target": target,

@@ -31,7 +31,6 @@ class Clips(MapStyleDataset):
     """
 
     keypoint_names = edges = flip_pairs = ()
-    _labels: Sequence[int] = ()
 
     def __init__(
         self, *, frame_dataset: ClipDataset, length: int, classes: Sequence[str] = ()
@@ -46,8 +45,7 @@ class Clips(MapStyleDataset):
                 f"datasets/clips: no clip has {length} frames; the longest has {longest}. Use a "
                 "smaller length= or longer clips."
             )
-        if classes:
-            self._labels = [_find_class(name, classes) for name, _ in self.clips]
+        self._labels = [_find_class(name, classes) for name, _ in self.clips] if classes else []
 
     def __len__(self) -> int:
         return len(self.clips)

@@ -15,6 +15,7 @@ from components.data.media.files import is_image
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.sampled_files import sample_files
+from components.data.synthetic.arguments import check_choices
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
 from registry.roles import DATASETS
@@ -47,7 +48,6 @@ class DeepFashion(MapStyleDataset):
     """
 
     keypoint_names = edges = flip_pairs = ()
-    _is_training_split = False
 
     def __init__(
         self,
@@ -57,8 +57,7 @@ class DeepFashion(MapStyleDataset):
         split: Literal["train", "test"] = "train",
         views: tuple[str, ...] = ("full",),
     ) -> None:
-        if split not in ("train", "test"):
-            raise ValueError(f"datasets/deepfashion: split={split!r} must be 'train' or 'test'.")
+        check_choices("datasets/deepfashion", split=(split, ("train", "test")))
         if not Path(root).is_dir():
             raise FileNotFoundError(
                 f"datasets/deepfashion: no folder '{root}'. Download the In-shop Clothes Retrieval "

@@ -12,6 +12,7 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.synthetic.arguments import check_minima
 from components.data.tracking.motion.background import lru_get
 from components.data.tracking.motion.optical_flow import (
     FlowCache,
@@ -55,7 +56,6 @@ class FlowPairs(MapStyleDataset):
             do not fit the images.
     """
 
-    _estimates: OrderedDict[int, NDArray[np.float32]] | None = None
     _targets: list[tuple[int, int]] | None = None  # clip and frame of each item; None for all
 
     def __init__(
@@ -68,8 +68,7 @@ class FlowPairs(MapStyleDataset):
         moving_share: float = 1.0,
     ) -> None:
         self.frame_dataset, self.gaps, self.stride = frame_dataset, tuple(gaps), stride
-        if not gaps or min(gaps) < 1:
-            raise ValueError(f"datasets/flow_pairs: gaps={gaps} must be 1 or more frames.")
+        check_minima("datasets/flow_pairs", gaps=(min(gaps, default=0), 1))
         if not 0 < moving_share <= 1:
             raise ValueError(
                 f"datasets/flow_pairs: moving_share={moving_share} must be above 0, and at most 1."
@@ -97,6 +96,7 @@ class FlowPairs(MapStyleDataset):
         counts = [(name, len(frames)) for name, frames in self.clips]
         self.description = cache_description(counts, self.gaps, first_image, stride)
         self._flow = flow
+        self._estimates: OrderedDict[int, NDArray[np.float32]] = OrderedDict()
         self._cache: FlowCache | None = None
         if isinstance(flow, (str, Path)) and flow not in ("exact", "dis"):
             self._cache = FlowCache(Path(flow), self.description)
@@ -136,8 +136,6 @@ class FlowPairs(MapStyleDataset):
 
     def _estimate(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
         """Return the flow between two images, from memory if it was estimated lately."""
-        if self._estimates is None:
-            self._estimates = OrderedDict()
         size = FLOW_BYTES_PER_PIXEL * target[:: self.stride, :: self.stride, 0].size
         # by content, since a dataset may augment its images
         key = hash((target.tobytes(), source.tobytes()))
@@ -179,10 +177,8 @@ class FlowPairs(MapStyleDataset):
         valid = [(gap, source_t) for gap, source_t in candidates if source_t is not None]
         gap, source_t = valid[rng.integers(len(valid))]
         target_index, source_index = frames[t], frames[source_t]
-        target, source = (
-            read_rgb(self.frame_dataset, target_index),
-            read_rgb(self.frame_dataset, source_index),
-        )
+        target = read_rgb(self.frame_dataset, target_index)
+        source = read_rgb(self.frame_dataset, source_index)
         if self._cache is not None:
             flow = self._cache.read(clip, t, gap)
         elif self._flow == "dis" or callable(self._flow):

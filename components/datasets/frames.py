@@ -15,6 +15,7 @@ from components.data.sources.file_frames import FileFrames
 from components.data.store.masked_backgrounds import MaskedBackgrounds
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
+from components.data.synthetic.arguments import check_choices
 from components.data.tracking.motion.background import Background, estimate_clip_background, lru_get
 from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
@@ -117,10 +118,7 @@ class Frames(MapStyleDataset):
         cache_mb: int = 2048,
         scene: bool = False,
     ) -> None:
-        if pair not in ("clip", "same", "random", "first"):
-            raise ValueError(
-                f"datasets/frames: pair={pair!r} must be 'clip', 'same', 'random' or 'first'."
-            )
+        check_choices("datasets/frames", pair=(pair, ("clip", "same", "random", "first")))
         if id_sampling and pair != "random":
             raise ValueError("datasets/frames: id_sampling needs pair='random'.")
         if pair == "random" and (half or labelled_only):
@@ -376,27 +374,24 @@ class Frames(MapStyleDataset):
             source_t, t = np.sort(rng.integers(self._clips.lengths[clip], size=2)).tolist()
         else:
             clip, t = self._locate(index)
-            source_t = {"same": t, "first": 0}.get(self.pair, -1)
-            if source_t < 0:
-                source_t = self._sample_source(
-                    t, int(self._used_starts[clip]), int(self._used_stops[clip]), rng
-                )
+            source_t = 0 if self.pair == "first" else t
+            if self.pair == "clip":
+                source_t = self._sample_source(clip, t, rng)
         return clip, t, source_t
 
     def _read_pair(self, clip: int, t: int, source_t: int) -> dict[str, Any]:
         target = self._clips.image(clip, t)
         source = target.copy() if source_t == t else self._clips.image(clip, source_t)
-        backgrounds = {}
-        if self._backgrounds is not None:
-            backgrounds["scene"] = self._read_background(clip, t, target)
-            backgrounds["source_scene"] = self._read_background(clip, source_t, source)
+        name = f"{self._clips.name(clip)}/{self._clips.frame_name(clip, t)}"
         sample = {
             "target": target,
             "source": source,
-            **backgrounds,
             "size": self._clips.size(clip, t),
-            "name": f"{self._clips.name(clip)}/{self._clips.frame_name(clip, t)}",
+            "name": name,
         }
+        if self._backgrounds is not None:
+            sample["scene"] = self._read_background(clip, t, target)
+            sample["source_scene"] = self._read_background(clip, source_t, source)
         if self.keypoint_names:
             xy, annotated = self._clips.points(clip, t)
             inside = (np.abs(xy) <= 1).all(-1)
@@ -437,7 +432,8 @@ class Frames(MapStyleDataset):
             windows = np.tile(window, (int(self._clips.lengths[clip]), 1))
         return estimate_clip_background(partial(self._clips.image, clip), windows), windows
 
-    def _sample_source(self, t: int, start: int, end: int, rng: np.random.Generator) -> int:
+    def _sample_source(self, clip: int, t: int, rng: np.random.Generator) -> int:
+        start, end = int(self._used_starts[clip]), int(self._used_stops[clip])
         low, high = self.pair_range
         first, last = max(t - high, start), min(t + high + 1, end)
         before, after = range(first, t - low + 1), range(max(t + max(low, 1), first), last)

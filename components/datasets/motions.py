@@ -130,12 +130,8 @@ class Motions(MapStyleDataset):
         self._standing = np.concatenate([_find_standing(clip) for clip in self._clips.values()])
         if gestures and not len(self._standing):
             raise ValueError(f"{NAME}: nobody stands still in '{source}'. Set gestures=0.")
-        self._windows, self._context, self._gestures, self._noise = (
-            windows,
-            context,
-            gestures,
-            noise,
-        )
+        self._windows, self._context = windows, context
+        self._gestures, self._noise = gestures, noise
         self._times = np.arange(1 - context, steps + 1) / frame_rate
 
     def __len__(self) -> int:

@@ -33,6 +33,7 @@ from components.data.poses.sides import (
 from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
 from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
+from components.data.synthetic.arguments import check_choices
 from components.datasets.frames import Frames
 from registry.data.map_style import MapStyleDataset
 from registry.findings import Finding, warn, with_origin
@@ -104,11 +105,6 @@ class Poses(MapStyleDataset):
         fit="box" is a substitute for other priors.
     """
 
-    is_mirrored = False
-    _placement: Placement | None = None
-    _remarks: tuple[str, ...] = ()
-    _reframes = _has_crops = False
-
     def __init__(
         self,
         *,
@@ -135,10 +131,10 @@ class Poses(MapStyleDataset):
         reframe: bool = True,
         keypoint_order: KeypointOrder = "auto",
     ) -> None:
-        if fit not in (None, "image", "box"):
-            raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
-        _check_choice("units", units, get_args(Units))
-        _check_choice("keypoint_order", keypoint_order, get_args(KeypointOrder))
+        check_choices(
+            "datasets/poses", fit=(fit, ("image", "box", None)), units=(units, get_args(Units))
+        )
+        check_choices("datasets/poses", keypoint_order=(keypoint_order, get_args(KeypointOrder)))
         if size is not None and min(size) <= 0:
             raise ValueError(f"datasets/poses: size={size} must be a width and a height above 0.")
         sources = list(source) if isinstance(source, (tuple, list)) else [source]
@@ -223,15 +219,13 @@ class Poses(MapStyleDataset):
             )
         if units == "auto":
             remarks += describe_guess(pose_units, sizes, needs_places=fit != "box")
-        self._remarks = (*remarks, *reasons)
+        self._remarks: tuple[str, ...] = (*remarks, *reasons)
         self._reframes = reframe
-        self._placement = Placement(xy, pose_units, sizes, y_up, box)
-        self._poses = self._placement.poses
-        if mirror and self.flip_pairs and not unpaired:
-            self.is_mirrored = have_similar_mean(
-                self._poses, mirror_poses(self._poses, self.flip_pairs)
-            )
-        self._use_placement(self._placement)
+        placement = Placement(xy, pose_units, sizes, y_up, box)
+        self.is_mirrored = bool(mirror and self.flip_pairs and not unpaired) and have_similar_mean(
+            placement.poses, mirror_poses(placement.poses, self.flip_pairs)
+        )
+        self._use_placement(placement)
 
     def _read_sources(
         self,
@@ -294,7 +288,7 @@ class Poses(MapStyleDataset):
             learned_by: an init config that has learned the poses as they are. They then stay so,
                 and `list_remarks` warns if they do not match.
         """
-        if self._placement is None or not self._reframes or type(frames) is not Frames:
+        if not self._reframes or type(frames) is not Frames:
             return
         geometry = measure_geometry(frames.frame_source(), frames.image_size)
         if geometry is None:
@@ -312,14 +306,14 @@ class Poses(MapStyleDataset):
         else:
             self._use_placement(placement)
 
-    def get_placement(self) -> Placement | None:
-        """Return the poses without mirror images, and how they were placed, if that is known."""
+    def get_placement(self) -> Placement:
+        """Return the poses without mirror images, and how they were placed."""
         return self._placement
 
     def list_remarks(self) -> list[str]:
         """Return lines for the user on what was left out, guessed or changed."""
         lines = list(dict.fromkeys(self._remarks))
-        if self._placement is not None and self._placement.is_reframed:
+        if self._placement.is_reframed:
             lines.append(
                 "data.prior: the poses are padded or cropped like the frames of data.train; "
                 "training.png shows both"
@@ -332,11 +326,6 @@ class Poses(MapStyleDataset):
     def keypoints(self, index: int) -> Array:
         """Return pose `index`, (K, 2) float32 in normalized coordinates."""
         return self._poses[index].copy()
-
-
-def _check_choice(name: str, value: str, choices: tuple[str, ...]) -> None:
-    if value not in choices:
-        raise ValueError(f"datasets/poses: {name}={value!r} must be one of {choices}.")
 
 
 def _add_midpoints(

@@ -211,12 +211,8 @@ class Puppets(GeneratedClips):
             image = cv2.getRectSubPix(appearance.canvas, (width, height), (x, y))
         parts = np.zeros((height, width), np.uint8)
         affines = self.transforms(clip, frame)
-        affines = affines[:, :, :2] @ appearance.frames + affines[:, :, 2:] * (
-            0,
-            0,
-            1,
-        )  # to normalized
-        affines = affines * (size[:, None] / 2)  # to image pixels
+        affines = affines[:, :, :2] @ appearance.frames + affines[:, :, 2:] * (0, 0, 1)
+        affines = affines * (size[:, None] / 2)  # from normalized coordinates to image pixels
         affines[:, :, 2] += to_pixel(0, size)
         for p in appearance.order:
             texture, matrix = appearance.textures[p], affines[p]

@@ -12,6 +12,7 @@ from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.sampled_files import sample_files
+from components.data.synthetic.arguments import check_choices
 from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize
@@ -118,7 +119,6 @@ class SimpleH36M(MapStyleDataset):
     flip_pairs = tuple((left, left - 5) for left in range(6, 11)) + tuple(
         (left, left + 8) for left in range(16, 24)
     )
-    _is_training_split = False
 
     def __init__(
         self,
@@ -132,11 +132,8 @@ class SimpleH36M(MapStyleDataset):
         stride: int = 1,
         sampling: Literal["sequence", "frame"] = "sequence",
     ) -> None:
-        if split not in ("train", "test") or role not in ("images", "prior", "all"):
-            raise ValueError(
-                f"datasets/simple_h36m: split={split!r} must be 'train' or 'test'; "
-                f"role={role!r} must be 'images', 'prior' or 'all'."
-            )
+        check_choices("datasets/simple_h36m", split=(split, ("train", "test")))
+        check_choices("datasets/simple_h36m", role=(role, ("images", "prior", "all")))
         if role == "prior" and split == "test":
             raise ValueError("datasets/simple_h36m: role='prior' needs split='train'.")
         self._is_training_split = split == "train"

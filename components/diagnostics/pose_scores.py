@@ -112,10 +112,8 @@ class FramePairs:
         xy = torch.stack([_predict(pipeline, self._frames.image(index)) for index in indices])
         if not (found := find_exchanges(xy.numpy(), list(map(self._frames.subject_mask, indices)))):
             return [], ""
-        store, (clip, t) = (
-            self._frames.frame_source(),
-            self._frames._locate_frame(indices[found[0].frame]),
-        )
+        store = self._frames.frame_source()
+        clip, t = self._frames._locate_frame(indices[found[0].frame])
         return found, f"{store.name(clip)}/{store.frame_name(clip, t)}"
 
 
@@ -126,10 +124,7 @@ def compare_with_mask(xy: Array, mask: Array) -> tuple[float, float]:
         (K, 2) in [-1, 1], (H, W) bool with some true pixel
     """
     on_subject = ~measure_landmarks(xy[None], [(0, Foreground(mask))]).on_background
-    pixels = np.argwhere(mask)[:, ::-1]
-    points = to_pixel(xy, np.array(mask.shape[::-1]))
-    distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
-    covered = distances.min(axis=1) <= COVER_RADIUS * len(pixels) ** 0.5
+    covered = _is_near(xy, mask, COVER_RADIUS * mask.sum() ** 0.5)
     return float(on_subject.mean()), float(covered.mean())
 
 
@@ -150,11 +145,13 @@ def _predict(pipeline: Any, image: Array) -> Tensor:
 
 def cover_limbs(xy: Array, mask: Array) -> Array:
     """Return for each pixel of the limbs of a mask (H, W) whether a landmark (K, 2) is near it."""
-    pixels = np.argwhere(find_limbs(mask))[:, ::-1]
-    points = to_pixel(xy, np.array(mask.shape[::-1]))
-    distances = np.linalg.norm(pixels[:, None] - points, axis=-1)
-    is_covered: Array = (distances <= LIMB_RADIUS * mask.sum() ** 0.5).any(axis=1)
-    return is_covered
+    return _is_near(xy, find_limbs(mask), LIMB_RADIUS * mask.sum() ** 0.5)
+
+
+def _is_near(xy: Array, mask: Array, radius: float) -> Array:
+    """Return for each pixel of a mask whether a landmark is within so many pixels of it."""
+    offsets = np.argwhere(mask)[:, None, ::-1] - to_pixel(xy, np.array(mask.shape[::-1]))
+    return (np.linalg.norm(offsets, axis=-1) <= radius).any(axis=1)
 
 
 def find_sliding(before: Tensor, after: Tensor, transition: Transition) -> Array:

@@ -44,12 +44,11 @@ PLACE_ADVICE = (
 
 def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[Finding]:
     """Yield the warnings on where the poses of a ``datasets/poses`` lie."""
-    prior, frames = datasets("prior"), unwrap_dataset(datasets("train"))
-    if (
-        type(prior) is not DATASETS.get("datasets/poses")
-        or (placement := prior.get_placement()) is None
-    ):
+    prior: Any = datasets("prior")
+    frames = unwrap_dataset(datasets("train"))
+    if type(prior) is not DATASETS.get("datasets/poses"):
         return
+    placement = prior.get_placement()
     poses = placement.poses
     if len(poses) < MIN_POSES:
         return

@@ -115,11 +115,8 @@ class ImageScore:
     higher_is_better = False
     metric: str
     unit: str
-    _tallies: tuple[str, ...] = (
-        "scores",
-        "names",
-        "best_scores",
-    )  # see registry.evaluation.batch_loop
+    # see registry.evaluation.batch_loop
+    _tallies: tuple[str, ...] = ("scores", "names", "best_scores")
 
     def __init__(self) -> None:
         self.scores: list[Array] = []
@@ -228,6 +225,20 @@ class KeypointScore:
         append_batch(self.image_sizes, self._image_sizes(batch, targets))
         self.names += item_names(batch, len(targets))
 
+    def _check_counts(self, advice: str = "") -> None:
+        """Raise ValueError unless each scored landmark has a keypoint."""
+        num_landmarks = select_points(self.predictions[-1], self.landmarks).shape[1]
+        num_keypoints = select_points(self.targets[-1], self.keypoints).shape[1]
+        if num_landmarks != num_keypoints:
+            raise ValueError(
+                f"{num_landmarks} landmarks but {num_keypoints} keypoints; {advice}choose some "
+                "with the metric's landmarks= and keypoints=."
+            )
+
+    def _scored_targets(self) -> Array:
+        """Return the annotated keypoints (N, J, 2) that are scored."""
+        return select_points(np.concatenate(self.targets), self.keypoints)
+
     def _pair_names(self, predicted: Sequence[str], labelled: Sequence[str]) -> list[str]:
         """Score keypoints of equal names, unless indices were given; return the other names."""
         pairs = pair_names(predicted, labelled)
@@ -256,7 +267,7 @@ class KeypointScore:
 
         Shapes: points (N, J, 2), the predicted keypoints.
         """
-        targets = select_points(np.concatenate(self.targets), self.keypoints)
+        targets = self._scored_targets()
         sizes = np.concatenate(self.image_sizes)[:, None]
         distance = offset_lengths(points - targets, sizes)
         annotated = np.isfinite(targets).all(axis=-1)
@@ -269,7 +280,7 @@ class KeypointScore:
     def matched(self) -> tuple[Array, Array]:
         """Return predicted and annotated keypoints (N, J, 2) of the frames seen by `update`."""
         points = select_points(np.concatenate(self.predictions), self.landmarks)
-        return points, select_points(np.concatenate(self.targets), self.keypoints)
+        return points, self._scored_targets()
 
     def oracle_flip_score(self, points: Array, others: Array) -> tuple[float, float]:
         """Return the mean score if an oracle picks the better pose, and how often it flips.
@@ -284,11 +295,7 @@ class KeypointScore:
     def row(self, points: Array) -> dict[str, Any]:
         """Return value, interval, n and extra of predicted points, and any warnings."""
         row = aggregate_frames(self.frame_scores(points), self.names, self.activities)
-        unannotated = (
-            np.isnan(select_points(np.concatenate(self.targets), self.keypoints))
-            .any(axis=2)
-            .all(axis=0)
-        )
+        unannotated = np.isnan(self._scored_targets()).any(axis=2).all(axis=0)
         if unannotated.any():
             indices = ", ".join(map(str, np.flatnonzero(unannotated)))
             message = "keypoints {indices}: annotated in no test frame, so not scored"
@@ -306,7 +313,7 @@ class KeypointScore:
             NaN if `points` lacks a scored keypoint.
         """
         points = select_points(points, self.landmarks if of_landmarks else self.keypoints)
-        targets = select_points(np.concatenate(self.targets), self.keypoints)
+        targets = self._scored_targets()
         missing = np.isfinite(targets) & ~np.isfinite(points)
         return float("nan") if missing.any() else float(self.row(points)["value"])
 

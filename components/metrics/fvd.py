@@ -74,9 +74,6 @@ class Fvd:
         rows = [network(_preprocess(torch.stack(pair))) for pair in pairs]
         self.embeddings.append(torch.stack(rows, dim=1).cpu().double())
 
-    def guess(self, batch: Batch) -> None:
-        """The baselines are those of the pipeline."""
-
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval and n."""
         embeddings = torch.cat(self.embeddings, dim=1)
@@ -90,9 +87,7 @@ class Fvd:
         leave_one_out = torch.tensor(
             [_distance(embeddings[:, groups != g]) for g in groups.unique()]
         )
-        variance = (len(leave_one_out) - 1) * leave_one_out.var(
-            correction=0
-        )  # the jackknife's variance
+        variance = (len(leave_one_out) - 1) * leave_one_out.var(correction=0)  # the jackknife's
         margin = 1.96 * float(variance.sqrt())
         return {
             "metric": self.metric,

@@ -56,7 +56,6 @@ class KeypointDistance(ImageScore):
     """
 
     metric, unit = "keypoint_distance", "px"
-    _judge: str | None = None
 
     def __init__(
         self,

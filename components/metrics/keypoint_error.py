@@ -51,13 +51,7 @@ class KeypointError(KeypointScore):
         """Add a batch: landmarks; keypoints, size, name."""
         super().update(outputs, batch)
         flip_order(self.predictions[-1].shape[1], self.flip_pairs)  # fail early on invalid pairs
-        num_landmarks = select_points(self.predictions[-1], self.landmarks).shape[1]
-        num_keypoints = select_points(self.targets[-1], self.keypoints).shape[1]
-        if num_landmarks != num_keypoints:
-            raise ValueError(
-                f"{num_landmarks} landmarks but {num_keypoints} keypoints; choose some with the "
-                "metric's landmarks= and keypoints=."
-            )
+        self._check_counts()
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""

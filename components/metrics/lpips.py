@@ -82,7 +82,12 @@ def lpips_network(trunk: str) -> nn.Module:
 
 
 def _load_trunk_weights(source: str) -> dict[str, Tensor]:
-    state = _download() if source == "torchvision" else local_state_dict(source, "AlexNet", "trunk")
+    if source == "torchvision":
+        from torchvision.models import AlexNet_Weights
+
+        state = torchvision_state_dict(AlexNet_Weights.IMAGENET1K_V1, "AlexNet", "trunk")
+    else:
+        state = local_state_dict(source, "AlexNet", "trunk")
     try:
         return {
             f"slice{slice_index}.{index}.{name}": state[f"features.{index}.{name}"]
@@ -93,12 +98,6 @@ def _load_trunk_weights(source: str) -> dict[str, Tensor]:
         raise ConfigError(
             f"{source}: not AlexNet weights with torchvision's names: no {error}."
         ) from error
-
-
-def _download() -> dict[str, Tensor]:
-    from torchvision.models import AlexNet_Weights
-
-    return torchvision_state_dict(AlexNet_Weights.IMAGENET1K_V1, "AlexNet", "trunk")
 
 
 def _init_random(trunk: nn.Module) -> None:

@@ -41,10 +41,8 @@ class MaskIou:
     def fit(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of ``data.fit`` to the mean mask."""
         mask = to_float64(need(batch, "mask", "a dataset with foreground masks (data.fit)"))
-        self.mask_sum, self.count = (
-            self.mask_sum.to(mask) + mask.sum(dim=0),
-            self.count + len(mask),
-        )
+        self.mask_sum = self.mask_sum.to(mask) + mask.sum(dim=0)
+        self.count += len(mask)
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of the test set."""

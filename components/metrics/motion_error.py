@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from components.metrics._base import UNITS, KeypointScore, offset_lengths, select_points
+from components.metrics._base import UNITS, KeypointScore, offset_lengths
 from components.metrics.regression import Regression
 from components.ops.stats.aggregate import split_frame_number
 from registry.contract import Batch, Outputs
@@ -60,13 +60,8 @@ class MotionError(Regression):
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, name."""
         super().update(outputs, batch)
-        num_landmarks = select_points(self.predictions[-1], self.landmarks).shape[1]
-        num_keypoints = select_points(self.targets[-1], self.keypoints).shape[1]
-        if num_landmarks != num_keypoints and not self.fits:
-            raise ValueError(
-                f"{num_landmarks} landmarks but {num_keypoints} keypoints. Set regression=True, or "
-                "choose some with the metric's landmarks= and keypoints=."
-            )
+        if not self.fits:
+            self._check_counts("set regression=True, or ")
 
     def matched(self) -> tuple[Array, Array]:
         """Return predicted and annotated keypoints (N, J, 2) of the frames seen by `update`."""
@@ -74,7 +69,7 @@ class MotionError(Regression):
 
     def frame_scores(self, points: Array) -> Array:
         """Return the error (N,) of the movement of points (N, J, 2) into each frame, or NaN."""
-        offsets = points - select_points(np.concatenate(self.targets), self.keypoints)
+        offsets = points - self._scored_targets()
         earlier, later, _ = self._find_pairs()
         sizes = np.concatenate(self.image_sizes)[later, None]
         errors = offset_lengths(offsets[later] - offsets[earlier], sizes)  # (pairs, J)

@@ -124,7 +124,7 @@ class Regression(KeypointScore):
 
     def matched(self) -> tuple[Array, Array]:
         """Return keypoints predicted with ridge and annotated ones (N, J, 2), for plotting."""
-        return self._predict(self._ridge()), super().matched()[1]
+        return self._predict(self._ridge()), self._scored_targets()
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
@@ -164,10 +164,8 @@ class Regression(KeypointScore):
 
     def _score_with_subset(self, complete: Array, count: int) -> float:
         """Return the mean score with ridge over random subsets of `count` complete frames."""
-        predictions, targets = (
-            np.concatenate(self.fit_predictions),
-            np.concatenate(self.fit_targets),
-        )
+        predictions = np.concatenate(self.fit_predictions)
+        targets = np.concatenate(self.fit_targets)
         values = []
         for seed in range(NUM_LABEL_DRAWS):
             rows = np.sort(np.random.default_rng(seed).choice(complete, count, replace=False))
@@ -232,9 +230,7 @@ class Regression(KeypointScore):
         return self.oracle_flip_score(points, points[:, order])
 
     def _ridge(self) -> Callable[[Array, Array], Array]:
-        x, x_test = (
-            np.concatenate(batches) for batches in (self.fit_predictions, self.predictions)
-        )
+        x, x_test = np.concatenate(self.fit_predictions), np.concatenate(self.predictions)
         all_groups = cross_validation_groups(self.fit_names)
 
         def predict(rows: Array, y: Array) -> Array:

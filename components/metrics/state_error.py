@@ -38,10 +38,7 @@ class StateError:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
-        predicted, target = (
-            need(outputs, "states"),
-            need(outputs, "true_states"),
-        )
+        predicted, target = need(outputs, "states"), need(outputs, "true_states")
         offsets = to_numpy(predicted[..., :2]) - to_numpy(target[..., :2])
         distance = offset_lengths(offsets, 100 * isotropic_scales(batch))
         self.scores.append(distance.mean(axis=-1))

@@ -102,7 +102,7 @@ def test_same_pairs_use_every_image(clips):
     ds = Frames(root=str(clips), image_size=8, pair="same")
     assert len(ds) == 16
     assert all(where(item["source"]) == where(item["target"]) for item in all_samples(ds))
-    with pytest.raises(ValueError, match="must be 'clip', 'same', 'random' or 'first'"):
+    with pytest.raises(ValueError, match="must be one of clip, same, random, first"):
         Frames(root=str(clips), image_size=8, pair="both")
 
 

@@ -87,7 +87,7 @@ def test_pts(tmp_path):
 
 
 def test_errors(coco, tmp_path):
-    with pytest.raises(ValueError, match="fit='whole' must be"):
+    with pytest.raises(ValueError, match="fit must be one of image, box"):
         Poses(source=coco, fit="whole")
     with pytest.raises(ValueError, match="no keypoint 'ear' among these 3"):
         Poses(source=coco, select=("ear",))

@@ -38,7 +38,7 @@ def test_missing_keypoints_are_left_out():
 def test_landmarks_without_names_are_regressed():
     landmarks = -2 * TRUTH[:, :1].flip(-1)
     assert score(landmarks, regression=True)["value"] < 0.1
-    with pytest.raises(ValueError, match=r"1 landmarks but 2 keypoints. Set regression=True"):
+    with pytest.raises(ValueError, match=r"1 landmarks but 2 keypoints; set regression=True"):
         score(landmarks)
 
 
