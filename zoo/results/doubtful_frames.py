@@ -87,8 +87,7 @@ def _find_jumps(xy: Array, scores: Array, is_seen: Array, tracks: Tracks) -> Ite
 
 def _find_gaps(is_seen: Array) -> Iterator[Sign]:
     """Yield the last frame before an individual is lost, and the first one after it is found."""
-    changes = np.flatnonzero(np.diff(is_seen))
-    for row in changes.tolist():
+    for row in np.flatnonzero(np.diff(is_seen)).tolist():
         if is_seen[row]:
             yield 1.0, row, "it is lost after this frame"
         else:

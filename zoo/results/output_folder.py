@@ -248,11 +248,11 @@ class OutputFolder:
             made.append((format_name, path))
         for format_name in formats:
             if format_name == "nwb":
-                made += (("nwb", path) for path in self._write_other_nwb_files(name, tracks))
+                for index in range(1, tracks.xy.shape[1]):
+                    made.append(("nwb", self._write_other_nwb_file(name, tracks, index)))
             elif format_name in DEEPLABCUT_SUFFIXES:
-                made.append(
-                    (format_name, self._write_as_deeplabcut_does(name, tracks, format_name))
-                )
+                path = self._write_as_deeplabcut_does(name, tracks, format_name)
+                made.append((format_name, path))
         has_identities = tracks.tracked and tracks.xy.shape[1] > 1
         written = [path for _, path in made]
         if has_identities or tracks.doubtful:
@@ -300,20 +300,11 @@ class OutputFolder:
         if realpath(self.root / file_name) not in self._protected:
             (self.root / file_name).unlink(missing_ok=True)
 
-    def _write_other_nwb_files(self, name: str, tracks: Tracks) -> list[Path]:
-        """Give each individual after the first its own file, as ndx-pose's readers require."""
-        paths = []
-        for index in count(1):
-            file_name = f"{name}_landmarks_individual{index + 1}.nwb"
-            path = self.root / file_name
-            if index < tracks.xy.shape[1]:
-                paths.append(self.reserve(file_name))
-                write_result(to_labels(tracks.individual(index)), "nwb", path)
-            elif path.is_file() and realpath(path) not in self._protected:
-                path.unlink()  # an earlier result with more individuals would be read with this one
-            else:
-                break
-        return paths
+    def _write_other_nwb_file(self, name: str, tracks: Tracks, index: int) -> Path:
+        """Give an individual after the first its own file, as ndx-pose's readers require."""
+        path = self.reserve(f"{name}_landmarks_individual{index + 1}.nwb")
+        write_result(to_labels(tracks.individual(index)), "nwb", path)
+        return path
 
     def _write_as_deeplabcut_does(self, name: str, tracks: Tracks, format_name: str) -> Path:
         """Write ``FORMAT/<video><scorer>.*``.

@@ -198,11 +198,8 @@ class ResultFiles:
                 rename_with_retry(os.replace, self._overlay, self._outdated_overlay)
             # The record comes first: from then on, `restore` can finish the work.
             rename_with_retry(os.replace, staged_record, self._record_file)
-            self._record, self._known_digests, self.tracks = (
-                record,
-                self._digest_own_files(),
-                tracks,
-            )
+            self._record, self.tracks = record, tracks
+            self._known_digests = self._digest_own_files()
             self._is_behind, self.has_changed = True, self.has_changed or is_changed
             if corrections:
                 self._write_corrections(corrections)

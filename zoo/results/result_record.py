@@ -11,7 +11,7 @@ import json
 import os
 import zlib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
 from zipfile import BadZipFile
 
@@ -87,15 +87,8 @@ class ResultRecord:
 
     def write(self, path: Path) -> None:
         """Write the arrays, and the rest as JSON in the array ``about``, atomically."""
-        about = {
-            "formats": list(self.formats),
-            "size_columns": self.size_columns,
-            "files": dict(self.files),
-            "replaced": list(self.replaced),
-            "is_proofread": self.is_proofread,
-            "swap_frames": list(self.swap_frames),
-            "origin": self.origin,
-        }
+        settings = {name: value for name, value in vars(self).items() if name != "tracks"}
+        about = {**settings, "files": dict(self.files)}
         with atomic_write(path) as temporary:
             write_npz(temporary, to_labels(self.tracks), about)
 
@@ -109,15 +102,9 @@ class ResultRecord:
         try:
             with path.open("rb") as file, np.load(file) as stored:
                 about = json.loads(stored["about"].item())
-            tracks = from_labels(read_npz(path))
-            fields = (about[key] for key in ("formats", "size_columns", "files", "replaced"))
-            formats, size_columns, files, replaced = fields
-            is_proofread = bool(about.get("is_proofread", replaced))  # only a swap replaces files
-            swap_frames = [int(frame) for frame in about.get("swap_frames", ())]
-            swaps = is_proofread, swap_frames
-            return cls(
-                tracks, formats, size_columns, files, replaced, *swaps, about.get("origin", "")
-            )
+            about = {"is_proofread": bool(about["replaced"]), **about}  # only a swap replaces files
+            known = {each.name: about[each.name] for each in fields(cls) if each.name in about}
+            return cls(from_labels(read_npz(path)), **known)
         except (BadZipFile, EOFError, KeyError, TypeError, ValueError, zlib.error) as error:
             raise ValueError(
                 f"'{path}' is damaged, or was not written by `keypoint-zoo predict`. Copy it "
