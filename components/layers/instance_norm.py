@@ -47,8 +47,7 @@ class _InstanceNormFunction(torch.autograd.Function):
         norm = torch.linalg.vector_norm(centred, dim=(2, 3), keepdim=True)
         scale = (norm.square() / x.shape[2:].numel() + eps).rsqrt()
         # lets registry/training/memory/rematerialize.py recompute the result; the parameters are
-        # cloned
-        # because train.fsdp frees them
+        # cloned because train.fsdp frees them
         affine_params = [parameter.clone()[:, None, None] for parameter in affine]
         ctx.recompute = lambda x, mean, scale, *_: _scale_and_shift_(
             x - mean, scale, *affine_params
@@ -63,22 +62,11 @@ class _InstanceNormFunction(torch.autograd.Function):
         weight, output_mask = next(iter(affine), None), [True, bool(affine), bool(affine)]
         x, grad = (tensor.contiguous(memory_format=torch.channels_last) for tensor in (x, grad))
         # each image as a batch of its own: that kernel takes a third of the formula's time
+        images = zip(grad.split(1), x.split(1), mean.flatten(1), scale.flatten(1))
+        backward = torch.ops.aten.native_batch_norm_backward
         grads = [
-            torch.ops.aten.native_batch_norm_backward(
-                image_grad,
-                image,
-                weight,
-                None,
-                None,
-                image_mean,
-                image_scale,
-                True,
-                ctx.eps,
-                output_mask,
-            )
-            for image_grad, image, image_mean, image_scale in zip(
-                grad.split(1), x.split(1), mean.flatten(1), scale.flatten(1)
-            )
+            backward(image_grad, image, weight, None, None, *statistics, True, ctx.eps, output_mask)
+            for image_grad, image, *statistics in images
         ]
         grad_x, *grad_affine = zip(*grads)
         return torch.cat(grad_x), None, *(sum(tensor) for tensor in grad_affine if affine)

@@ -37,10 +37,8 @@ class Alignment(nn.Module):
         prob, view_prob = need(outputs.landmarks, "prob"), need(view, "prob")
         height, width = prob.shape[-2:]
         positions = plane(height, width, like=prob)[None]
-        return (
-            self.weight
-            * alignment(prob, view_prob, positions, warp.grid(*view_prob.shape[-2:])).mean()
-        )
+        view_positions = warp.grid(*view_prob.shape[-2:])
+        return self.weight * alignment(prob, view_prob, positions, view_positions).mean()
 
 
 def alignment(prob: Tensor, view_prob: Tensor, positions: Tensor, view_positions: Tensor) -> Tensor:

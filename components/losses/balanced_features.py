@@ -87,7 +87,7 @@ class BalancedFeatures(nn.Module):
 def _masked_error(a: Tensor, b: Tensor, mask: Tensor | None) -> Tensor:
     if mask is not None:  # mean_error would take the nearest pixels, as IMM does
         mask = F.interpolate(at_least_float32(mask), a.shape[-2:], mode="bilinear")
-    return mean_error(at_least_float32(a), at_least_float32(b), mask, "l2")
+    return mean_error(a, b, mask, "l2")
 
 
 def balance_error(error: Tensor, scale: Tensor | float) -> Tensor:

@@ -62,14 +62,8 @@ class LandmarkFeatures(nn.Module):
         render = need(outputs, "render")
         target = need(batch, "target")
         total = points.new_zeros(())
-        for render_features, target_features in zip(
-            self.vgg.features(render), self.vgg.features(target)
-        ):
-            error = (
-                (at_least_float32(render_features) - at_least_float32(target_features))
-                .abs()
-                .mean(dim=1)
-            )
+        for drawn, true in zip(self.vgg.features(render), self.vgg.features(target)):
+            error = (at_least_float32(drawn) - at_least_float32(true)).abs().mean(dim=1)
             window = windows(points, self.variance, *error.shape[-2:]).sum(dim=1)
             total = total + (window * error).sum(dim=(1, 2)).mean()
         return self.weight * total

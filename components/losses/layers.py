@@ -53,8 +53,7 @@ class Layers(nn.Module):
         layers = need(outputs, "layers")
         target = need(batch, "target")
         # a pseudo-label: no gradient flows through it
-        foreground = find_foreground(batch).detach()
-        foreground = at_least_float32(foreground)
+        foreground = at_least_float32(find_foreground(batch).detach())
         weight = 1 + (self.pos_weight - 1) * foreground
         scene = need(batch, "source_scene")
         background_weight = 1 + 9 * find_foreground(batch, "source")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import Literal
 
@@ -179,19 +178,11 @@ class Perceptual(nn.Module):
         Shapes:
             (B, 3, H, W), (B, 3, H, W), (B, 1, H, W) or None -> scalar
         """
+        pair = [image, target]
         if self.input_size is not None:
-            resize = partial(F.interpolate, size=self.input_size, mode="bilinear")
-            image, target = resize(image), resize(target)
-        errors = torch.stack(
-            [
-                self.errors(
-                    antialias_downsample(image, factor),
-                    antialias_downsample(target, factor),
-                    weight,
-                )
-                for factor in self.factors
-            ]
-        ).sum(dim=0)
+            pair = [F.interpolate(each, self.input_size, mode="bilinear") for each in pair]
+        pyramid = ([antialias_downsample(x, factor) for x in pair] for factor in self.factors)
+        errors = torch.stack([self.errors(a, b, weight) for a, b in pyramid]).sum(dim=0)
         if self.tap_weights is not None:
             return (self.tap_weights * errors).sum()
         if self.training:
@@ -207,12 +198,8 @@ class Perceptual(nn.Module):
         """
         with torch.no_grad():
             target_features = self.features(target)
-        return torch.stack(
-            [
-                mean_error(at_least_float32(a), at_least_float32(b), weight, self.distance)
-                for a, b in zip(self.features(image), target_features)
-            ]
-        )
+        pairs = zip(self.features(image), target_features)
+        return torch.stack([mean_error(a, b, weight, self.distance) for a, b in pairs])
 
     @torch.no_grad()
     def _update_running(self, errors: Tensor) -> None:
@@ -256,6 +243,7 @@ def mean_error(
     Shapes:
         (B, C, h, w), (B, C, h, w), (B, 1, H, W) or None -> scalar
     """
+    a, b = at_least_float32(a), at_least_float32(b)
     if weight is None:
         return F.mse_loss(a, b) if distance == "l2" else F.l1_loss(a, b)
     # nearest: every s-th pixel, as TensorFlow 1's bilinear resize does for an integer factor s

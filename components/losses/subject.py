@@ -14,6 +14,8 @@ from registry.roles import LOSSES
 
 PRODUCER, PROVIDER = "pipelines/student", "datasets/subject_views (data.train)"
 CLASSIFIERS = ("presence", "mirrored")
+# the field of the batch that teaches each of the logits
+TRUTHS = {"mask": "finder_mask", **{name: f"extra.{name}" for name in CLASSIFIERS}}
 
 
 @LOSSES.register_module("losses/subject")
@@ -34,12 +36,8 @@ class Subject(nn.Module):
     """
 
     reads = (
-        "extra.mask_logits",
-        "extra.presence_logits",
-        "extra.mirrored_logits",
-        "batch.finder_mask",
-        "batch.extra.presence",
-        "batch.extra.mirrored",
+        *(f"extra.{name}_logits" for name in TRUTHS),
+        *(f"batch.{truth}" for truth in TRUTHS.values()),
     )
 
     def __init__(self, *, weight: float = 1.0, presence: float = 0.1) -> None:
@@ -47,15 +45,11 @@ class Subject(nn.Module):
         self.weight, self.presence = weight, presence
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        mask = _cross_entropy(
-            need(outputs, "extra.mask_logits", PRODUCER), need(batch, "finder_mask", PROVIDER)
-        )
-        presence, mirrored = (
+        mask, presence, mirrored = (
             _cross_entropy(
-                need(outputs, f"extra.{name}_logits", PRODUCER),
-                need(batch, f"extra.{name}", PROVIDER),
+                need(outputs, f"extra.{name}_logits", PRODUCER), need(batch, truth, PROVIDER)
             )
-            for name in CLASSIFIERS
+            for name, truth in TRUTHS.items()
         )
         return self.weight * (mask + self.presence * (presence + mirrored))
 

@@ -50,30 +50,23 @@ class VectorExchange(nn.Module):
         descriptors = at_least_float32(need(landmarks, "descriptors"))
         height, width = descriptors.shape[-2:]
         strided = (..., slice(None, None, self.stride), slice(None, None, self.stride))
-        view_vectors = (
-            at_least_float32(need(view, "descriptors"))[strided].flatten(2).mT
-        )  # (B, n, C)
-        image_vectors = descriptors.flatten(2).mT
+        view_vectors = at_least_float32(need(view, "descriptors"))[strided].flatten(2).mT
+        image_vectors = descriptors.flatten(2).mT  # both (B, n, C)
         with torch.no_grad():
             positions = plane(height, width, like=descriptors).flatten(0, 1)
-            true_positions = (
-                warp.grid(height, width).movedim(-1, 1)[strided].flatten(2).mT.to(positions)
-            )
+            grid = warp.grid(height, width)
+            true_positions = grid.movedim(-1, 1)[strided].flatten(2).mT.to(positions)
             side = batch.warped.shape[-1] if batch.warped is not None else width
             distances = (torch.cdist(true_positions, positions[None]) * side / 2) ** self.power
             if batch.weight is not None:
-                weights = warp_image(batch.weight, warp.grid(height, width))
+                weights = warp_image(batch.weight, grid)
                 distances = distances * weights[strided].flatten(2).mT
         total = descriptors.new_zeros(())
-        for auxiliary in (
-            image_vectors.roll(1, 0),
-            at_least_float32(need(landmarks, "references")),
-        ):
+        references = at_least_float32(need(landmarks, "references"))
+        for auxiliary in (image_vectors.roll(1, 0), references):
             exchanged = (view_vectors @ auxiliary.mT).softmax(dim=-1) @ auxiliary
-            total = (
-                total
-                + ((exchanged @ image_vectors.mT).softmax(dim=-1) * distances).sum(dim=-1).mean()
-            )
+            matches = (exchanged @ image_vectors.mT).softmax(dim=-1)
+            total = total + (matches * distances).sum(dim=-1).mean()
         return self.weight * total
 
     def example(self, make: Example) -> tuple[Any, ...]:

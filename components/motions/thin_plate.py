@@ -169,9 +169,8 @@ class ThinPlate(nn.Module):
         )
         with torch.autocast(driving.device.type, enabled=False):  # in bfloat16 off by a pixel
             spline_grids = fit(driving, source, SPLINE_SMOOTHING).grid(height, width, self.grid)
-        background_grid = plane(height, width, self.grid, spline_grids).expand(
-            len(landmarks.xy), -1, -1, -1
-        )
+        background_grid = plane(height, width, self.grid, spline_grids)
+        background_grid = background_grid.expand(len(landmarks.xy), -1, -1, -1)
         if background is not None:
             background_grid = affine(background, background_grid)
         return torch.cat(
