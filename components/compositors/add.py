@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from torch import Tensor, nn
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import AdditiveUNet
+from components.layers.networks.factorized_unet import AdditiveUNet
 from registry.contract import Layers
 from registry.roles import COMPOSITORS
 

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import factorized_unet
+from components.layers.networks.factorized_unet import factorized_unet
 from components.ops.grid import at_least_float32
 from registry.conditions import only_with
 from registry.contract import Layers

@@ -13,7 +13,7 @@ from torch.nn import functional as F
 from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.layers.spectral_norm import spectral_norm
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from registry.contract import Judgement
 from registry.ports import Port, Ports
 from registry.roles import CRITICS

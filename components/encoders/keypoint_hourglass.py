@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
 from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, fit_hourglass
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from registry.contract import Encoding
 from registry.ports import Ports, Sizes
 from registry.roles import ENCODERS

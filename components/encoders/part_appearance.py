@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import factorized_unet
+from components.layers.networks.factorized_unet import factorized_unet
 from components.ops.image.rescale import resize
 from components.ops.part_pooling import pool_parts
 from registry.conditions import only_with

@@ -8,7 +8,7 @@ from typing import Any
 from torch import Tensor, nn
 
 from components.layers.blocks import init_xavier
-from components.layers.networks.additive_unet import factorized_unet
+from components.layers.networks.factorized_unet import factorized_unet
 from registry.conditions import only_with
 from registry.contract import Encoding
 from registry.ports import Port, Ports, Sizes

@@ -16,7 +16,7 @@ from components.layers.pretrained.backbone import HUB_FILENAME, HUB_PREFIX, pars
 from components.layers.pretrained.frozen_backbone import FrozenBackbone
 from components.layers.pretrained.vgg import CONVS, Backbone, load_weights
 from components.ops.grid import at_least_float32
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from registry.contract import Batch, Outputs, need
 from registry.io.downloads import hub_file
 from registry.roles import LOSSES

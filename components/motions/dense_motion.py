@@ -12,12 +12,12 @@ from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, fit_h
 from components.ops.affine import inverse, local_similarity, product, region_transform
 from components.ops.gaussians import draw_gaussians, draw_round
 from components.ops.grid import Grid, at_least_float32, axis, plane
-from components.ops.image.antialias import antialias_downsample
 from components.ops.image.isotropic import (
     covariance_to_isotropic,
     linear_from_isotropic,
     to_isotropic,
 )
+from components.ops.image.rescale import antialias_downsample
 from components.ops.warp import warp
 from registry.conditions import only_with
 from registry.contract import Landmarks, Motion

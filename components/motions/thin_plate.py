@@ -15,7 +15,7 @@ from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, Up, f
 from components.ops.affine import affine
 from components.ops.gaussians import draw_round
 from components.ops.grid import Grid, at_least_float32, plane
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from components.ops.tps import fit
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion

@@ -28,7 +28,9 @@ from components.wiring.conform import (
     check_colour_channels,
     conform_appearance,
     conform_drawing,
+    may_have_own_strides,
     reads_source_pose,
+    select_inputs,
 )
 from components.wiring.connections import (
     FEATURES,
@@ -41,7 +43,6 @@ from components.wiring.connections import (
     connect_feature_decoder,
     connect_rasterizer,
 )
-from components.wiring.decoder_sizes import may_have_own_strides, select_inputs
 from components.wiring.on_backbone import on_backbone
 from registry.composition.wiring import Wiring
 from registry.contract import (

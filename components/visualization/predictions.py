@@ -94,7 +94,8 @@ def draw_frames(pipeline: Any, dataset: Any, frames: int = 48) -> Iterator[np.nd
     """
     device = next(pipeline.parameters()).device
     aspect = None  # that of the first batch: the frames of a GIF have one size
-    if isinstance(pipeline, Forecasts):
+    is_forecast = isinstance(pipeline, Forecasts)
+    if is_forecast:
         for arrays in iter_batches(dataset, range(min(4, len(dataset))), batch_size=1):
             batch: Any = to_batch(arrays, device)
             aspect = aspect or pixel_aspect(batch)

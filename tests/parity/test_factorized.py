@@ -12,7 +12,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
-from components.layers.networks.additive_unet import AdditiveUNet
+from components.layers.networks.factorized_unet import AdditiveUNet
 from components.layers.pretrained.vgg import CONVS
 from components.layers.spade import Spade, SpadeBlock
 from components.ops.gaussians import draw_gaussians, moments, spatial_softmax

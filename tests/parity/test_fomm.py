@@ -14,7 +14,7 @@ from components.layers.pretrained.vgg import CONVS
 from components.motions.dense_motion import local_motions
 from components.ops.gaussians import circular, draw_gaussians, moments
 from components.ops.grid import plane
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
 from components.rendering.relative_motion import relative_motion

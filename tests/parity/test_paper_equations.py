@@ -268,7 +268,7 @@ def test_spectral_norm_is_on_every_convolution_of_the_texts_decoder_and_on_block
 
 def test_the_texts_unet_by_hand():
     """One channel, kernels that copy: norm and ReLU of the map, and of its maxima, side by side."""
-    from components.layers.networks.plain_unet import PlainUNet
+    from components.layers.networks.factorized_unet import PlainUNet
 
     net = PlainUNet(inputs=1, downs=(1,), widths=(1,), outputs=1)
     with torch.no_grad():

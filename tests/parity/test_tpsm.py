@@ -16,7 +16,7 @@ from components.ops.affine import affine
 from components.ops.gaussians import circular, draw_gaussians
 from components.ops.grid import plane
 from components.ops.image import antialias
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from components.ops.tps import Spline, control_grid, fit
 from components.ops.warp import warp
 from components.rendering.relative_motion import relative_motion, resize_visibility

@@ -16,7 +16,7 @@ from safetensors import safe_open
 
 from components.layers.pretrained import vgg
 from components.layers.pretrained.vgg import load_weights
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from registry import build
 from registry.contract import Landmarks
 from registry.errors import ConfigError
