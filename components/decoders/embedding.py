@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -12,9 +12,7 @@ from components.ops.grid import at_least_float32
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/embedding")
@@ -56,11 +54,10 @@ class Embedding(nn.Module):
         )
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
-        provider = "an appearance encoder such as encoders/embedding"
-        levels = need(appearance, "levels", provider)
+        levels = need(appearance, "levels")
         vector = drawn.to(levels[0].dtype)
         if self.input_channels[1]:
-            vector = torch.cat((vector, need(appearance, "image", provider)), dim=1)
+            vector = torch.cat((vector, need(appearance, "image")), dim=1)
         return at_least_float32(self.net(vector, levels)).sigmoid()
 
     def example(self, make: Example) -> tuple[Any, ...]:

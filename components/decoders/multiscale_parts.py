@@ -79,7 +79,7 @@ class MultiscaleParts(ImageDecoder):
         init_xavier_normal(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
-        codes = need(appearance, "codes", "an encoder of part appearance")
+        codes = need(appearance, "codes")
         codes = one_code_per_map(codes, drawn)
         x = self._encoding(drawn, codes, 0)
         for scale, stage in enumerate(self.stages, start=1):
@@ -91,7 +91,7 @@ class MultiscaleParts(ImageDecoder):
     def _encoding(self, drawn: Tensor, codes: Tensor, scale: int) -> Tensor:
         step = 2 ** (len(self.stages) - scale)
         size = [-(-side // step) for side in drawn.shape[-2:]]
-        maps = F.interpolate(drawn, size=size, mode="bilinear", align_corners=False)
+        maps = F.interpolate(drawn, size=size, mode="bilinear")
         part_maps = maps[:, : self.maps[scale]]
         if scale >= len(self.appearance_parts):
             return part_maps

@@ -69,11 +69,11 @@ class SpadeModules(ImageDecoder):
         init_xavier(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
-        codes = need(appearance, "codes", "an encoder of part appearance")
+        codes = need(appearance, "codes")
         step = 2 ** len(self.blocks)
         x = spread_parts(codes, drawn[..., ::step, ::step])  # nearest, as decoders/spade reduces it
         for block in self.blocks:
             x = block(x, drawn)
-            x = F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)
+            x = F.interpolate(x, scale_factor=2, mode="bilinear")
         x = self.last(F.leaky_relu(x, 0.2))
         return self._with_opacity((x + 1) / 2, x)

@@ -73,8 +73,8 @@ class BalancedFeatures(nn.Module):
         self.register_buffer("usual", torch.tensor(layer_scales), persistent=False)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        render = need(outputs, "render", "a pipeline with a decoder")
-        target = need(batch, "target", "the training dataset (data.train)")
+        render = need(outputs, "render")
+        target = need(batch, "target")
         with torch.no_grad():
             target_features = self.vgg.features(target)
         errors = [
@@ -86,10 +86,8 @@ class BalancedFeatures(nn.Module):
 
 def _masked_error(a: Tensor, b: Tensor, mask: Tensor | None) -> Tensor:
     if mask is not None:  # mean_error would take the nearest pixels, as IMM does
-        mask = F.interpolate(
-            at_least_float32(mask), a.shape[-2:], mode="bilinear", align_corners=False
-        )
-    return mean_error(at_least_float32(a), at_least_float32(b), mask, "l2")
+        mask = F.interpolate(at_least_float32(mask), a.shape[-2:], mode="bilinear")
+    return mean_error(a, b, mask, "l2")
 
 
 def balance_error(error: Tensor, scale: Tensor | float) -> Tensor:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import Literal
 
@@ -17,7 +16,7 @@ from components.layers.pretrained.backbone import HUB_FILENAME, HUB_PREFIX, pars
 from components.layers.pretrained.frozen_backbone import FrozenBackbone
 from components.layers.pretrained.vgg import CONVS, Backbone, load_weights
 from components.ops.grid import at_least_float32
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image.rescale import antialias_downsample
 from registry.contract import Batch, Outputs, need
 from registry.io.downloads import hub_file
 from registry.roles import LOSSES
@@ -169,8 +168,8 @@ class Perceptual(nn.Module):
             self.register_buffer(f"{name}_bias", bias, persistent=False)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        render = need(outputs, "render", "a pipeline with a decoder")
-        target = need(batch, "target", "the training dataset (data.train)")
+        render = need(outputs, "render")
+        target = need(batch, "target")
         return self.weight * self.compare(render, target, batch.weight)
 
     def compare(self, image: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:
@@ -179,21 +178,11 @@ class Perceptual(nn.Module):
         Shapes:
             (B, 3, H, W), (B, 3, H, W), (B, 1, H, W) or None -> scalar
         """
+        pair = [image, target]
         if self.input_size is not None:
-            resize = partial(
-                F.interpolate, size=self.input_size, mode="bilinear", align_corners=False
-            )
-            image, target = resize(image), resize(target)
-        errors = torch.stack(
-            [
-                self.errors(
-                    antialias_downsample(image, factor),
-                    antialias_downsample(target, factor),
-                    weight,
-                )
-                for factor in self.factors
-            ]
-        ).sum(dim=0)
+            pair = [F.interpolate(each, self.input_size, mode="bilinear") for each in pair]
+        pyramid = ([antialias_downsample(x, factor) for x in pair] for factor in self.factors)
+        errors = torch.stack([self.errors(a, b, weight) for a, b in pyramid]).sum(dim=0)
         if self.tap_weights is not None:
             return (self.tap_weights * errors).sum()
         if self.training:
@@ -209,12 +198,8 @@ class Perceptual(nn.Module):
         """
         with torch.no_grad():
             target_features = self.features(target)
-        return torch.stack(
-            [
-                mean_error(at_least_float32(a), at_least_float32(b), weight, self.distance)
-                for a, b in zip(self.features(image), target_features)
-            ]
-        )
+        pairs = zip(self.features(image), target_features)
+        return torch.stack([mean_error(a, b, weight, self.distance) for a, b in pairs])
 
     @torch.no_grad()
     def _update_running(self, errors: Tensor) -> None:
@@ -258,6 +243,7 @@ def mean_error(
     Shapes:
         (B, C, h, w), (B, C, h, w), (B, 1, H, W) or None -> scalar
     """
+    a, b = at_least_float32(a), at_least_float32(b)
     if weight is None:
         return F.mse_loss(a, b) if distance == "l2" else F.l1_loss(a, b)
     # nearest: every s-th pixel, as TensorFlow 1's bilinear resize does for an integer factor s

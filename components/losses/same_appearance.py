@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
 from registry.contract import Appearance, Batch, Outputs, need
 from registry.roles import LOSSES
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/same_appearance")
@@ -35,8 +33,8 @@ class SameAppearance(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        appearance = need(outputs, "appearance", "a pipeline with an appearance encoder")
-        maps = at_least_float32(need(appearance, "image", "an encoder of maps"))
+        appearance = need(outputs, "appearance")
+        maps = at_least_float32(need(appearance, "image"))
         half = len(maps) // 2
         return self.weight * (maps[:half] - maps[half : 2 * half]).square().sum(dim=1).mean()
 

@@ -35,7 +35,7 @@ def get_landmarks(outputs: Outputs) -> Landmarks:
     Raises:
         ValueError: a position is not finite.
     """
-    landmarks: Landmarks = need(outputs, "landmarks", "a pipeline with a bottleneck")
+    landmarks: Landmarks = need(outputs, "landmarks")
     invalid = ~landmarks.xy.isfinite().all(dim=-1).all(dim=0)
     if invalid.any():  # skipping such frames would improve the score
         raise ValueError(
@@ -92,7 +92,7 @@ class StillBaseline:
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one static landmark at the image centre."""
-        images = need(batch, "driving", "the dataset (data.test)")
+        images = need(batch, "driving")
         return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
 
@@ -115,11 +115,8 @@ class ImageScore:
     higher_is_better = False
     metric: str
     unit: str
-    _tallies: tuple[str, ...] = (
-        "scores",
-        "names",
-        "best_scores",
-    )  # see registry.evaluation.batch_loop
+    # see registry.evaluation.batch_loop
+    _tallies: tuple[str, ...] = ("scores", "names", "best_scores")
 
     def __init__(self) -> None:
         self.scores: list[Array] = []
@@ -138,8 +135,8 @@ class ImageScore:
             images = outputs.frames
             targets = need(batch, "frames", "a dataset of clips (data.test)")[:, self.num_context :]
         else:
-            images = need(outputs, "render", "a pipeline with a decoder")[:, None]
-            targets = need(batch, "target", "the dataset (data.test)")[:, None]
+            images = need(outputs, "render")[:, None]
+            targets = need(batch, "target")[:, None]
         forecasts = [images, *outputs.extra.get("samples", images[:, :0]).unbind(1)]
         scores = np.stack([self._score_frames(forecast, targets) for forecast in forecasts])
         self.scores.append(scores.mean(axis=0))
@@ -228,6 +225,20 @@ class KeypointScore:
         append_batch(self.image_sizes, self._image_sizes(batch, targets))
         self.names += item_names(batch, len(targets))
 
+    def _check_counts(self, advice: str = "") -> None:
+        """Raise ValueError unless each scored landmark has a keypoint."""
+        num_landmarks = select_points(self.predictions[-1], self.landmarks).shape[1]
+        num_keypoints = select_points(self.targets[-1], self.keypoints).shape[1]
+        if num_landmarks != num_keypoints:
+            raise ValueError(
+                f"{num_landmarks} landmarks but {num_keypoints} keypoints; {advice}choose some "
+                "with the metric's landmarks= and keypoints=."
+            )
+
+    def _scored_targets(self) -> Array:
+        """Return the annotated keypoints (N, J, 2) that are scored."""
+        return select_points(np.concatenate(self.targets), self.keypoints)
+
     def _pair_names(self, predicted: Sequence[str], labelled: Sequence[str]) -> list[str]:
         """Score keypoints of equal names, unless indices were given; return the other names."""
         pairs = pair_names(predicted, labelled)
@@ -249,14 +260,14 @@ class KeypointScore:
             )
             eye_distance = np.linalg.norm(scales * (first_eye - second_eye), axis=-1, keepdims=True)
             return 200 * scales / np.where(eye_distance >= _MIN_EYE_DISTANCE, eye_distance, np.nan)
-        return to_numpy(need(batch, "size", "every dataset here (data.test)"))
+        return to_numpy(need(batch, "size"))
 
     def frame_scores(self, points: Array) -> Array:
         """Return the score (N,) of each frame; NaN if it has no annotation or is not measurable.
 
         Shapes: points (N, J, 2), the predicted keypoints.
         """
-        targets = select_points(np.concatenate(self.targets), self.keypoints)
+        targets = self._scored_targets()
         sizes = np.concatenate(self.image_sizes)[:, None]
         distance = offset_lengths(points - targets, sizes)
         annotated = np.isfinite(targets).all(axis=-1)
@@ -269,7 +280,7 @@ class KeypointScore:
     def matched(self) -> tuple[Array, Array]:
         """Return predicted and annotated keypoints (N, J, 2) of the frames seen by `update`."""
         points = select_points(np.concatenate(self.predictions), self.landmarks)
-        return points, select_points(np.concatenate(self.targets), self.keypoints)
+        return points, self._scored_targets()
 
     def oracle_flip_score(self, points: Array, others: Array) -> tuple[float, float]:
         """Return the mean score if an oracle picks the better pose, and how often it flips.
@@ -284,11 +295,7 @@ class KeypointScore:
     def row(self, points: Array) -> dict[str, Any]:
         """Return value, interval, n and extra of predicted points, and any warnings."""
         row = aggregate_frames(self.frame_scores(points), self.names, self.activities)
-        unannotated = (
-            np.isnan(select_points(np.concatenate(self.targets), self.keypoints))
-            .any(axis=2)
-            .all(axis=0)
-        )
+        unannotated = np.isnan(self._scored_targets()).any(axis=2).all(axis=0)
         if unannotated.any():
             indices = ", ".join(map(str, np.flatnonzero(unannotated)))
             message = "keypoints {indices}: annotated in no test frame, so not scored"
@@ -306,7 +313,7 @@ class KeypointScore:
             NaN if `points` lacks a scored keypoint.
         """
         points = select_points(points, self.landmarks if of_landmarks else self.keypoints)
-        targets = select_points(np.concatenate(self.targets), self.keypoints)
+        targets = self._scored_targets()
         missing = np.isfinite(targets) & ~np.isfinite(points)
         return float("nan") if missing.any() else float(self.row(points)["value"])
 

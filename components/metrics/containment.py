@@ -10,7 +10,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.metrics._base import get_landmarks, item_names, to_numpy
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
@@ -41,8 +41,7 @@ class Containment:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
         mask = to_float64(_get_mask(batch))
-        provider = "a bottleneck that reads probability maps"
-        prob = to_float64(need(get_landmarks(outputs), "prob", provider))
+        prob = to_float64(need(get_landmarks(outputs), "prob"))
         height, width = prob.shape[-2:]
         masses = (prob * F.adaptive_avg_pool2d(mask, (height, width))).sum(dim=(2, 3))
         self.masses.append(100 * to_numpy(masses))

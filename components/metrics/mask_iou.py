@@ -8,7 +8,7 @@ import numpy as np
 import torch
 
 from components.metrics._base import item_names, to_numpy
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Layers, Outputs, need
 from registry.roles import METRICS
@@ -41,16 +41,14 @@ class MaskIou:
     def fit(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of ``data.fit`` to the mean mask."""
         mask = to_float64(need(batch, "mask", "a dataset with foreground masks (data.fit)"))
-        self.mask_sum, self.count = (
-            self.mask_sum.to(mask) + mask.sum(dim=0),
-            self.count + len(mask),
-        )
+        self.mask_sum = self.mask_sum.to(mask) + mask.sum(dim=0)
+        self.count += len(mask)
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of the test set."""
         target = need(batch, "mask", "a dataset with foreground masks (data.test)") > 0.5
-        layers = need(outputs, "layers", "a pipeline with a compositor")
-        mask = to_float64(need(layers, "mask", "a compositor with a mask (compositors/mask_blend)"))
+        layers = need(outputs, "layers")
+        mask = to_float64(need(layers, "mask"))
         predicted, target = mask > 0.5, target.to(mask.device)
         intersection, union = (
             region.sum(dim=(1, 2, 3)) for region in (predicted & target, predicted | target)
@@ -62,7 +60,7 @@ class MaskIou:
 
     def guess(self, batch: Batch) -> Outputs:
         """Predict the mean mask of ``data.fit`` for any image."""
-        image = need(batch, "driving", "the dataset (data.test)")
+        image = need(batch, "driving")
         mask = (self.mask_sum / self.count).expand(len(image), -1, -1, -1)
         return Outputs(layers=Layers(foreground=image, background=image, mask=mask))
 

@@ -8,7 +8,7 @@ import numpy as np
 
 from components.baselines import FOREGROUND_THRESHOLD
 from components.metrics._base import item_names, to_numpy
-from components.ops.backend.float64 import to_float64
+from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
@@ -40,8 +40,8 @@ class MovingRegion:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: render; source, target, name."""
-        render = to_float64(need(outputs, "render", "a pipeline with a decoder")).clamp(0, 1)
-        source, target = (to_float64(need(batch, k, "a dataset of pairs")) for k in PAIR_FIELDS)
+        render = to_float64(need(outputs, "render")).clamp(0, 1)
+        source, target = (to_float64(need(batch, k)) for k in PAIR_FIELDS)
         moving = (source - target).abs().amax(dim=1) > FOREGROUND_THRESHOLD / 255
         errors = [
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))

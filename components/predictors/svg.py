@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -10,9 +10,7 @@ from torch import Tensor, nn
 from registry.contract import Appearance, as_encoding, need
 from registry.protocols import Decoder, Encoder, Predictor
 from registry.roles import PREDICTORS
-
-if TYPE_CHECKING:
-    from registry.testing.example_inputs import Example
+from registry.testing.example_inputs import Example
 
 
 @PREDICTORS.register_module("predictors/svg")
@@ -67,7 +65,7 @@ class Svg(nn.Module):
     def _encode(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
         """Return the vectors of frames as points (B, T, D / 2, 2), and their larger maps."""
         encoding, shape = as_encoding(self.encoder(frames.flatten(0, 1))), frames.shape[:2]
-        levels = need(encoding, "levels", "encoders/embedding")
+        levels = need(encoding, "levels")
         return need(encoding, "maps").view(*shape, -1, 2), [x.unflatten(0, shape) for x in levels]
 
     def _decode(self, states: Tensor, levels: list[Tensor]) -> Tensor:

@@ -15,8 +15,8 @@ from components.ops import gaussians, grid, tps
 from components.ops.affine import affine
 from components.ops.gaussians import circular, draw_gaussians
 from components.ops.grid import plane
-from components.ops.image import antialias
-from components.ops.image.antialias import antialias_downsample
+from components.ops.image import rescale
+from components.ops.image.rescale import antialias_downsample
 from components.ops.tps import Spline, control_grid, fit
 from components.ops.warp import warp
 from components.rendering.relative_motion import relative_motion, resize_visibility
@@ -251,7 +251,7 @@ def exact_axis(size: int, grid: str = "corners", like: Tensor | None = None) -> 
 
 @pytest.mark.slow
 def test_three_steps_of_both_optimizers(monkeypatch):
-    for module in (antialias, gaussians, grid, tps):
+    for module in (rescale, gaussians, grid, tps):
         monkeypatch.setattr(module, "axis", exact_axis)
     golden, pipeline = make("tpsm_train")
     pipeline.double().train()

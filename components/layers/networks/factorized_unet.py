@@ -1,13 +1,14 @@
-"""The U-Net of the factorized model: strided encoder, decoder joined to it by addition."""
+"""The U-Nets of the factorized model: that of its official code, and that of its paper."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
+import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.blocks import conv_norm_relu
+from components.layers.blocks import conv_block, conv_norm_relu
 from components.layers.conv import Conv2d
 
 
@@ -51,18 +52,15 @@ class AdditiveUNet(nn.Module):
         self.features = encoder_widths[0]
         deepest = encoder_widths[-1]
         decoder_widths = [deepest, *widths]
-        self.bottom = nn.Sequential(*conv_norm_relu(deepest, deepest, kernel=1, norm="instance"))
+        self.bottom = conv_block(deepest, deepest, kernel=1, norm="instance")
         self.skips = nn.ModuleList(
             Conv2d(size, width, 1)
             for size, width in zip(reversed(encoder_widths), decoder_widths[:-1])
         )
         self.before = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(a, b, norm="instance"))
-            for a, b in zip(decoder_widths, widths)
+            conv_block(a, b, norm="instance") for a, b in zip(decoder_widths, widths)
         )
-        self.after = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(b, b, norm="instance")) for b in widths
-        )
+        self.after = nn.ModuleList(conv_block(b, b, norm="instance") for b in widths)
         self.head = Conv2d(decoder_widths[-1], outputs, 1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
@@ -78,3 +76,63 @@ class AdditiveUNet(nn.Module):
             x = before(x + F.relu(skip(feature)))
             x = after(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=True))
         return self.head(x), features[0]
+
+
+class PlainUNet(nn.Module):
+    """Modules of convolution, instance norm, ReLU and max pooling; then the same, upsampled.
+
+    Args:
+        inputs: input channels.
+        downs: channels of the modules that halve the map.
+        widths: channels of the modules that double it; each is concatenated with the features of
+            the same size before pooling.
+        outputs: channels of the last 1x1 convolution.
+
+    Shapes:
+        (B, inputs, H, W) -> (B, outputs, H / 2^(len(downs) - len(widths)), ...)
+    Source: factorized sec A
+    Differs: none; the text does not specify the kernels (here 3x3), the pooling and upsampling
+        (max, bilinear) or the last layer
+    """
+
+    def __init__(
+        self, *, inputs: int, downs: Sequence[int], widths: Sequence[int], outputs: int
+    ) -> None:
+        super().__init__()
+        self.down, self.up = nn.ModuleList(), nn.ModuleList()
+        channels = inputs
+        for width in downs:
+            self.down.append(conv_block(channels, width, norm="instance"))
+            channels = width
+        for width, skip in zip(widths, reversed(downs)):
+            self.up.append(conv_block(channels, width, norm="instance"))
+            channels = width + skip
+        self.head = Conv2d(channels, outputs, 1)
+
+    def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
+        """Return the output and the first module's features, before pooling."""
+        features = []
+        x = image
+        for down in self.down:
+            features.append(down(x))
+            x = F.max_pool2d(features[-1], 2)
+        for up, skip in zip(self.up, reversed(features)):
+            x = F.interpolate(up(x), scale_factor=2, mode="bilinear")
+            x = torch.cat((x, skip), dim=1)
+        return self.head(x), features[0]
+
+
+def factorized_unet(
+    inputs: int,
+    outputs: int,
+    widths: Sequence[int],
+    down_widths: Sequence[int] | None,
+    stem_width: int,
+    downs: int,
+) -> AdditiveUNet | PlainUNet:
+    """Return the U-Net of the paper's text, or without ``down_widths`` that of its code."""
+    if down_widths is not None:
+        return PlainUNet(inputs=inputs, downs=down_widths, widths=widths, outputs=outputs)
+    return AdditiveUNet(
+        inputs=inputs, first=stem_width, downs=downs, widths=widths, outputs=outputs
+    )
