@@ -67,7 +67,8 @@ ENTRIES = {
         recording="gestures",
         purpose="It finds the seven joints of BBC Pose on one person who faces the camera and is "
         "seen from the waist up: the head, at the nose, and the wrists, elbows and shoulders. It "
-        "looks at the square in the middle of a picture, and warns if that shows nobody.\n\n"
+        "finds that person anywhere along an oblong picture, and `predict` gives no points if "
+        "there is nobody.\n\n"
         "**It has learned from no labelled image, and has never seen a real person.** As in "
         "KeypointGAN, its joints have their names from poses that belong to none of its clips. "
         "`keypoint-zoo info` and the manual give its scores on real people. How fair it is to "

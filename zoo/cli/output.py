@@ -29,6 +29,11 @@ FINDER_OPTION: dict[str, Any] = {
     "help": "what finds the subject: student, tracked, auto (uses no labels), motion, features, "
     "sam2, or a plugin's; default: student, or for a model the one that it records, or else auto",
 }
+CROP_OPTION: dict[str, Any] = {
+    "action": argparse.BooleanOptionalAction,
+    "help": "crop to the subjects as `prepare video` does; by default, only for a model that has "
+    "learned from such crops and does not find its subjects itself",
+}
 SUBJECT_OPTION: dict[str, Any] = {
     "action": _JoinValues,
     "metavar": "X,Y[@FRAME]",

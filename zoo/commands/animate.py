@@ -13,8 +13,8 @@ draws at the image's size. --box and --driving-box choose among several people.
 flow-portraits animates a face and needs no training. It chooses its reference
 frame itself, and --box and --driving-box choose among several faces. It and
 the models of the configs named *_warp or *_subject move the image's own
-pixels, and render at its size. They take --crop and --box, and some of them
---layer. For a model of VoxCeleb, --crop cuts out both faces. The result says in
+pixels, and render at its size. They take --box, and some of them --layer. A
+model that has learned from crops gets them, of faces too. The result says in
 its metadata that it is synthetic. Animate people only with their consent.
 """
 
@@ -26,6 +26,7 @@ from typing import Any
 
 from zoo.cli.output import (
     BOX_OPTION,
+    CROP_OPTION,
     DEVICE_OPTION,
     FINDER_OPTION,
     LAYER_OPTION,
@@ -66,9 +67,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--batch-size", type=int, default=8, metavar="N", help="frames per forward pass"
     )
-    parser.add_argument(
-        "--crop", action="store_true", help="follow the subject, for a model trained on such crops"
-    )
+    parser.add_argument("--crop", **CROP_OPTION)
     parser.add_argument("--finder", **FINDER_OPTION)
     parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument("--box", **BOX_OPTION)

@@ -7,7 +7,7 @@ by pixels of one image and write the result:
 
 --layer all shows the image, its landmarks, mask, foreground, background and
 render side by side. factorized-people and the configs named *_warp, *_subject
-or *_clip render at the image's size; only they take --box and --crop.
+or *_clip render at the image's size; only they take --box.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import Any
 
 from zoo.cli.output import (
     BOX_OPTION,
+    CROP_OPTION,
     DEVICE_OPTION,
     LAYER_OPTION,
     REF_HELP,
@@ -47,7 +48,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
     parser.add_argument("--box", **BOX_OPTION)
-    parser.add_argument("--crop", action="store_true", help="find the subject of each input")
+    parser.add_argument("--crop", **CROP_OPTION)
     parser.add_argument("--subject", **SUBJECT_OPTION)
     layer_option = dict(LAYER_OPTION)
     layer_option["choices"] += ("subject", "all")  # only a picture can be transparent
@@ -66,7 +67,7 @@ def run(
     device: str | None = None,
     box: Sequence[int] | None = None,
     layer: str = "render",
-    crop: bool = False,
+    crop: bool | None = None,
     subject: str | None = None,
 ) -> CommandResult:
     """Run the command."""

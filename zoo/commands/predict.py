@@ -32,6 +32,7 @@ from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import (
+    CROP_OPTION,
     DEVICE_OPTION,
     FINDER_OPTION,
     LAUNCHER_OPTION,
@@ -52,12 +53,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "inputs", nargs="+", metavar="INPUT", help="image, folder, video, or prepared set"
     )
     parser.add_argument("--out", required=True, metavar="DIR", help="folder for the results")
-    parser.add_argument(
-        "--crop",
-        action=argparse.BooleanOptionalAction,
-        help="crop to the subjects as `prepare video` does; by default, only for a model that has "
-        "learned from such crops and has no detector",
-    )
+    parser.add_argument("--crop", **CROP_OPTION)
     parser.add_argument("--finder", **FINDER_OPTION)
     parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument(

@@ -3,7 +3,7 @@
 The result is a grid: the poses above, the appearances on the left. For a whole
 video in another image's appearance: keypoint-zoo animate --absolute.
 factorized-people and the configs named *_warp, *_subject or *_clip render each
-image at its size; only they take --box and --crop.
+image at its size; only they take --box.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Sequence
 
 from zoo.cli.output import (
     BOX_OPTION,
+    CROP_OPTION,
     DEVICE_OPTION,
     REF_HELP,
     SUBJECT_OPTION,
@@ -29,7 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--out", required=True, metavar="FILE", help="the grid, .png")
     parser.add_argument("--box", **BOX_OPTION)
-    parser.add_argument("--crop", action="store_true", help="find the subject of each input")
+    parser.add_argument("--crop", **CROP_OPTION)
     parser.add_argument("--subject", **SUBJECT_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
 
@@ -40,7 +41,7 @@ def run(
     out: str,
     device: str | None = None,
     box: Sequence[int] | None = None,
-    crop: bool = False,
+    crop: bool | None = None,
     subject: str | None = None,
 ) -> CommandResult:
     """Run the command."""

@@ -45,7 +45,9 @@ from registry.runtime.precision import (
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from registry.type_aliases import Array
+from registry.wording import format_count
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
+from zoo.inference.chain.counting import count_individuals
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import Locator, TopDown, WholeFrames
 from zoo.inference.chain.loop import Chain
@@ -67,6 +69,7 @@ from zoo.inference.search import (
     choose_pose_search,
     estimate_clip,
     in_region,
+    with_count,
     with_shortcuts,
 )
 from zoo.inference.student import StudentChain, is_student, make_observer
@@ -525,6 +528,13 @@ class Predictor:
                 "training."
             )
         chains = [in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
+        is_open = not (regions or whole.detection.num_individuals or whole.films_people)
+        fps = self.fps or recording.fps
+        if is_video and is_open and (count := count_individuals(whole, recording, fps)):
+            message = "{name}: following {subjects}. If it shows more, give --individuals."
+            subjects = format_count(count, "animal")
+            write_line(Finding("counted", message, "info", name=recording.path, subjects=subjects))
+            chains = [with_count(whole, count, is_video)]
         has_scenery = is_video and self.model.predict_thresholds.scenery_tolerance
         if has_scenery and whole.detection.is_top_down and (frames := sample(NUM_ZOOM_FRAMES)):
             chains = [chain.with_scenery(frames) for chain in chains]

@@ -169,7 +169,12 @@ def with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:
 
 def in_region(chain: Chain, region: Region, is_video: bool) -> Chain:
     """Return a chain that sees only a region, and keeps at most its number of animals."""
+    return with_count(replace(chain, region=region), region.animals, is_video)
+
+
+def with_count(chain: Chain, count: int, is_video: bool) -> Chain:
+    """Return a chain that expects so many individuals, if it has a detector."""
     if not isinstance(chain.detection, TopDown):
-        return replace(chain, region=region)
-    detection = replace(chain.detection, given_count=region.animals)
-    return with_shortcuts(replace(chain, detection=detection, region=region), is_video)
+        return chain
+    detection = replace(chain.detection, given_count=count)
+    return with_shortcuts(replace(chain, detection=detection), is_video)

@@ -87,7 +87,7 @@ def animate(
     side_by_side: bool = False,
     adapt_scale: bool = False,
     batch_size: int = 8,
-    crop: bool = False,
+    crop: bool | None = None,
     box: Sequence[int] | None = None,
     layer: str = "render",
     reference_frame: int | None = None,
@@ -98,7 +98,7 @@ def animate(
 ) -> AnimationResult:
     """Write a video in which an image moves like the driving video; frames are streamed.
 
-    A model with a ``working_size`` renders the whole image at its own size, and takes ``crop``,
+    A model with a ``working_size`` renders the whole image at its own size, and takes
     ``box`` and ``layer``. Any other renders what it sees of the image, at the model's size and in
     that part's aspect ratio. Each frame is shown when the driving video shows it. Of a damaged
     video, the readable frames are used, with a warning.
@@ -115,7 +115,8 @@ def animate(
         batch_size: frames in memory at a time.
         crop: follow the video's subject, as ``prepare video`` does, and find the subject of
             the image. If the model has layers, the subject also travels through the image. For a
-            model of VoxCeleb, crop both to their faces instead.
+            model of VoxCeleb, crop both to their faces instead. None crops for a model that has
+            learned from crops, unless both inputs are such crops.
         box: (left, top, width, height) in pixels: the part of the image to animate. Where faces
             are looked for, it only chooses the face.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
@@ -150,6 +151,17 @@ def animate(
     is_relative = best_frame or not absolute
     is_portrait = isinstance(model, Portrait) and is_relative
     is_face_model = expects_face_crops(model) and renders.working_size is None
+    if crop is False and (finder is not None or subject is not None):
+        raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
+    whole = Drawing(model, ref)
+    picture = read_displayed(source, background=whole.background)
+    video = open_clip(driving, whole.background)
+    is_cropped = False  # whether only the video needs cropping
+    if crop is None and is_face_model:
+        crop = any(np.ptp(size) for size in (picture.shape[:2], video.size_of(0)))
+    elif crop is None:
+        needs = [whole.needs_crops(each) for each in (Recording.of_images([picture]), video)]
+        crop, is_cropped = any(needs), needs == [False, True]
     if finds_subject(model):
         if best_frame:
             raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
@@ -170,14 +182,11 @@ def animate(
             "VoxCeleb, or a person for factorized-people. Leave it out."
         )
     drawing = Drawing(model, ref, None if is_portrait or crops_faces else box)
-    if crop and not crops_faces:
-        drawing.require_own_size("--crop")
     if layer != "render":
         drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
-    picture = read_displayed(source, background=drawing.background)
-    video = open_clip(driving, drawing.background)
-    whole = Drawing(model, ref, driving_box if chooses_person else None)
+    if chooses_person:
+        whole = Drawing(model, ref, driving_box)
     if is_relative:
         _check_length(video, reference_frame or 0, is_portrait)
 
@@ -191,7 +200,10 @@ def animate(
         windows = (
             SubjectWindows(video, Cropping.of_model(model, finder, subject)) if follows else None
         )
-        canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
+        if windows and box is None and not is_cropped:
+            canvas = drawing.narrow(windows.find(picture))
+        else:
+            canvas = drawing.canvas(picture)
         own_size = renders.driver is not None and renders.working_size is not None
         inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)
     first_frame, first_seen = next(inputs.iter_pairs())
@@ -202,9 +214,8 @@ def animate(
         warn_if_unusual(model, [inputs.canvas.region], str(source))
         warn_if_unusual(model, [first_seen], str(driving))
     else:
-        hint = "Add --crop, which finds the faces." if is_face_model else ""
-        drawing.check([picture], source, hint)
-        whole.check([first_frame], driving, hint)
+        drawing.check([picture], source)
+        whole.check([first_frame], driving)
 
     start = (reference_frame or 0) if is_relative else None
     problems: dict[str, int] = {}

@@ -18,7 +18,8 @@ from numpy.typing import NDArray
 from torch import Tensor
 from torch.nn.functional import interpolate
 
-from components.data.media.resize import Crop, check_crop
+from components.data.media.recording import Recording
+from components.data.media.resize import Crop, check_crop, fit_image
 from components.data.media.transparency import Colour
 from components.data.tracking.motion.windows import window_around
 from components.rendering.methods import finds_subject
@@ -27,6 +28,7 @@ from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError
 from registry.framing import WHITE
 from registry.optional_methods import find_method
+from zoo.inference.crops.cropping import Cropping, has_learned_crops
 from zoo.models.preprocess import Preprocess
 from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
 from zoo.rendering.display_aspect import Image, display_size, resize
@@ -79,12 +81,25 @@ class Drawing:
             return Canvas(picture, preprocess.window(size), preprocess.border)
         return SquareCanvas(*preprocess.fitted(picture))
 
-    def check(self, pictures: Sequence[Image], name: str | Path, hint: str = "") -> None:
-        """Warn if the pictures of an input do not suit the model; ``hint`` tells how to crop."""
+    def needs_crops(self, clip: Recording) -> bool:
+        """Return whether the model has learned from crops, and the frames of a clip are none."""
+        if finds_subject(self._model) or not has_learned_crops(self._model):
+            return False
+        return self.preprocess.crop is None and not Cropping.of_model(self._model).is_crop(clip)
+
+    def narrow(self, canvas: Canvas) -> Canvas:
+        """Return a canvas; only its window, if the model cannot paste that into the picture."""
+        if self._any_size:
+            return canvas
+        size, border = self.preprocess.image_size, cv2.BORDER_REPLICATE
+        return SquareCanvas(*fit_image(canvas.picture, size, crop=canvas.window, border=border))
+
+    def check(self, pictures: Sequence[Image], name: str | Path) -> None:
+        """Warn if the pictures of an input do not suit the model."""
         if finds_subject(self._model):  # it takes any picture, and says if it has no subject
             return
         size = (self.preprocess.crop or pictures[0].shape[1::-1])[-2:]
-        warn_if_stretched(self._model, np.array([size]), str(name), hint)
+        warn_if_stretched(self._model, np.array([size]), str(name))
         warn_if_transparent(self._model, Path(name), self.background, "drawing")
         seen = [self.preprocess.fitted(picture)[0] for picture in pictures]
         warn_if_unusual(self._model, seen, str(name))

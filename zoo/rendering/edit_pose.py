@@ -19,11 +19,9 @@ from components.rendering.methods import finds_subject
 from components.visualization.images import write_png
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
-from registry.findings import Finding
 from registry.io.folders import PICTURE, claim_file
 from registry.limits import MAX_EDITED_FRAMES
 from registry.optional_methods import accepts
-from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
@@ -43,7 +41,8 @@ class Editor:
         box: (left, top, width, height) in pixels: the part of each frame to work on, for a model
             with a ``working_size``. Such a model renders frames at their own size.
         crop: instead of a box, find the subject of each input as ``prepare video`` does. In a
-            video, other frames then show the background behind it.
+            video, other frames then show the background behind it. None crops for a model that has
+            learned from crops, unless the input is one already.
         subject: as for ``zoo.predict``; it implies ``crop``.
 
     Attributes:
@@ -64,7 +63,7 @@ class Editor:
         inputs: Iterable[str | Path],
         box: Sequence[int] | None = None,
         *,
-        crop: bool = False,
+        crop: bool | None = None,
         subject: str | None = None,
     ) -> None:
         if (crop or subject is not None) and box is not None:
@@ -77,9 +76,9 @@ class Editor:
             )
         self._renders, self._drawing = renders, Drawing(self.model, ref, box)
         self._finds_subject = finds_subject(self.model)
-        self._crops = subject is not None or (crop and not self._finds_subject)
-        if self._crops:
-            self._drawing.require_own_size("--crop")
+        if crop is False and subject is not None:
+            raise ValueError("--subject chooses what to crop. Leave out --no-crop.")
+        self._crop = True if subject is not None else crop and not self._finds_subject
         self._subject = subject
         self._windows: dict[str | Path, SubjectWindows] = {}
         inputs = list(inputs)
@@ -94,11 +93,13 @@ class Editor:
     def _iter_fitted(self, path: str | Path) -> Iterator[tuple[Image, Any, tuple[Any, int]]]:
         """Yield each frame of an input as the model sees it, with its affine and its origin."""
         preprocess = self._drawing.preprocess
-        if self._crops:
+        clip = self._clips[path]
+        crops = self._drawing.needs_crops(clip) if self._crop is None else self._crop
+        if crops:
             cropping = Cropping.of_model(self.model, subject=self._subject)
-            self._windows[path] = SubjectWindows(self._clips[path], cropping, MAX_EDITED_FRAMES)
-        for position, frame in enumerate(self._clips[path]):
-            if self._crops:
+            self._windows[path] = SubjectWindows(clip, cropping, MAX_EDITED_FRAMES)
+        for position, frame in enumerate(clip):
+            if crops:
                 window = self._windows[path].window(position)
                 image, affine = fit_image(
                     frame, preprocess.image_size, crop=window, border=cv2.BORDER_REPLICATE
@@ -106,12 +107,7 @@ class Editor:
             else:
                 image, affine = preprocess.fitted(frame)
             if not position:
-                self._drawing.check([image if self._crops else frame], path)
-                is_whole = not (self._crops or preprocess.crop) and len(frame) != frame.shape[1]
-                is_whole &= not self._finds_subject
-                if is_whole and self.model.crop_scale and self._renders.working_size:
-                    message = "the model expects a crop, and '{path}' is none. Add --crop."
-                    write_line(Finding("crop_expected", message, path=path))
+                self._drawing.check([image if crops else frame], path)
             yield image, affine, (path, position)
 
     @torch.no_grad()
@@ -150,8 +146,8 @@ class Editor:
         def read() -> Image:
             return next(islice(self._clips[path], position, None))
 
-        if self._crops:
-            return self._windows[path].canvas(position, read())
+        if path in self._windows:
+            return self._drawing.narrow(self._windows[path].canvas(position, read()))
         return self._drawing.reopen((self.frames[number], self.affines[number]), read)
 
     @torch.no_grad()
@@ -216,7 +212,7 @@ def edit(
     *,
     box: Sequence[int] | None = None,
     layer: str = "render",
-    crop: bool = False,
+    crop: bool | None = None,
     subject: str | None = None,
 ) -> list[list[float]]:
     """Write an image reconstructed with moved landmarks.

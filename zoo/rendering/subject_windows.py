@@ -1,4 +1,4 @@
-"""``--crop`` of the commands that draw: the windows around the subject of a video or a picture."""
+"""The windows that the drawing commands place around the subject of a video or a picture."""
 
 from __future__ import annotations
 
@@ -71,13 +71,13 @@ class SubjectWindows:
             self._found = found = find_subjects(self._finder, footage)
         if not found.tracks:
             raise ValueError(
-                f"--crop finds no subject to follow in '{path}': {' '.join(found.notes)} Leave "
-                "out --crop."
+                f"no subject to follow was found in '{path}': {' '.join(found.notes)} If it "
+                "fills the frames, give --no-crop."
             )
         tracks = sorted(found.tracks, key=lambda track: track.start)
         if any(a.frames.stop > b.start for a, b in pairwise(tracks)):
             raise ValueError(
-                f"--crop follows one subject, but several move at a time in '{path}'. Choose one "
+                f"one subject can be followed, but several move at a time in '{path}'. Choose one "
                 "with --subject X,Y."
             )
         for note in found.notes:
@@ -139,7 +139,7 @@ class SubjectWindows:
         if box is None or (is_same_scene and picture.shape != self._shape):
             what = "only in a picture of the video's own scene and size"
             raise ValueError(
-                f"--crop finds the subject {what if is_same_scene else 'nowhere in the picture'}. "
+                f"the subject is found {what if is_same_scene else 'nowhere in the picture'}. "
                 "Say where it is with --box LEFT TOP WIDTH HEIGHT: a square somewhat wider than it "
                 "is long."
             )

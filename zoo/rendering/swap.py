@@ -28,7 +28,7 @@ def swap(
     out: str | Path,
     *,
     box: Sequence[int] | None = None,
-    crop: bool = False,
+    crop: bool | None = None,
     subject: str | None = None,
 ) -> int:
     """Write a PNG grid in which each image is rendered in the pose of every other.

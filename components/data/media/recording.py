@@ -219,6 +219,15 @@ class Recording:
                 frames.append(Frame(self.read(t)))
         return frames
 
+    def iter_spaced(self, step: int) -> Iterator[Frame]:
+        """Yield every so many frames of its part, as far as they can be read."""
+        if self.reader is not None:
+            yield from map(Frame, self.reader.iter_part((self.part or range(END))[::step]))
+            return
+        for t in limit(self.part, len(self._indices))[::step]:
+            with contextlib.suppress(OSError):  # the pass over all frames reports it
+                yield Frame(self.read(t))
+
     def iter_readable(self) -> Iterator[Pixels]:
         """Yield the frames that can be read; see `iter_frames` for the others."""
         return iter(self.reader) if self.reader is not None else self._iter_images(0)

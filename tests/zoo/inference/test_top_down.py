@@ -150,7 +150,8 @@ def test_a_tracker_with_one_method_is_used_or_refused(clip):
         zoo.LivePredictor(model)(draw(truth()[0])).xy, truth()[0, ::-1], atol=1
     )
     model.tracker = OnlyUpper()
-    np.testing.assert_allclose(zoo.predict(model, clip).xy, truth()[:, :1], atol=2)
+    upper = np.where([[[True]], [[False]]], truth(), np.nan)
+    np.testing.assert_allclose(zoo.predict(model, clip).xy, upper, atol=2)
     with pytest.raises(ConfigError, match="OnlyUpper needs a whole recording"):
         zoo.LivePredictor(model)
 

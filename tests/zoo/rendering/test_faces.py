@@ -225,8 +225,7 @@ def test_the_lips_go_on_while_a_turn_is_held_back(run, model):
 def test_a_model_of_voxceleb_gets_both_faces_in_the_same_framing(run):
     picture = np.pad(face(), ((0, 0), (150, 0), (0, 0)), "edge")
     clip = [np.pad(face(), ((0, 0), (0, 90), (0, 0)), "edge").repeat(2, 0).repeat(2, 1)] * 2
-    assert "Add --crop" in run(picture, clip, ref="fomm-puppets")[1]
-    frames, _ = run(picture, clip, "--crop", "--side-by-side", ref="fomm-puppets")
+    frames, _ = run(picture, clip, "--side-by-side", ref="fomm-puppets")
     side = frames.shape[1]
     head = cv2.resize(face()[20:107, 20:107], (side, side), interpolation=cv2.INTER_AREA)
     assert np.abs(frames[0, :, : 2 * side] - np.hstack((head, head))).mean() < 7

@@ -14,7 +14,6 @@ from components.data.media.video_writer import write_video
 from components.datasets.rodents import Rodents
 from components.pipelines.pose_forecast import PoseForecast
 from components.rendering.bodies.anatomy import ANKLES, KNEES
-from registry.findings import KeypointZooWarning
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.cli import main
@@ -127,12 +126,11 @@ def test_frames_that_cannot_show_a_motion_are_refused(clips, tmp_path, capsys):
             model.forecast(wrong, 3)
 
 
-def test_keypointgan_finds_an_upper_body_in_a_wide_picture_and_warns_without_one(clips):
+def test_keypointgan_finds_an_upper_body_in_a_wide_picture_and_none_in_a_mouse(clips):
     model = zoo.load("keypointgan-upper-body")
     image = np.pad(clips["draw_person"](0, 192, 1, True)[0], ((0, 0), (70, 70), (0, 0)), "edge")
     found, reference = (zoo.predict(each, image) for each in (model, "factorized-people"))
     true = reference.xy[0, 0, [reference.names.index(name) for name in found.names]]
     assert np.linalg.norm(found.xy[0, 0] - true, axis=-1).mean() < 10
     mouse = Rodents(image_size=192).image(0)
-    with pytest.warns(KeypointZooWarning, match="unlike.*only the middle"):
-        zoo.predict(model, mouse)
+    assert np.isnan(zoo.predict(model, mouse).xy).all()

@@ -9,6 +9,7 @@ import pytest
 import torch
 
 from components.data.media.images import read_image
+from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
 from components.ops.grid import plane
@@ -21,6 +22,7 @@ from tests.support.frames import iter_frames
 from tests.support.tiny.drawing_plugin import Shift
 from tests.support.tiny.warping import make_rigid, rigid_run, warping_node, write_run
 from zoo.cli import main
+from zoo.models.model import Model
 from zoo.rendering.canvas import Canvas
 from zoo.rendering.edit_page import EditPage
 from zoo.rendering.edit_pose import Editor
@@ -130,6 +132,34 @@ def test_a_followed_subject_travels_through_the_picture(capsys):
     assert "Say where it is with --box" in capsys.readouterr().err
 
 
+@pytest.mark.slow
+def test_a_model_that_has_learned_from_crops_gets_them_unasked(monkeypatch):
+    monkeypatch.setattr(Model, "crop_scale", DEFAULT_CROP_SCALE)
+    rigid_run(Path("run"), layers=True)
+    path = [(10 + 5 * t, 20 + t) for t in range(24)]
+    write_frames("clip", [scene(*place) for place in path])
+    write_png(Path("source.png"), scene(20, 50))
+    results = {}
+    for flag in ("", "--crop", "--no-crop"):
+        assert zoo(f"animate run source.png clip --layer mask --out out.gif {flag}") == 0
+        results[flag] = np.array(list(iter_frames("out.gif")))
+    assert [corner(255 - mask) for mask in results[""]] == [(x + 10, y + 30) for x, y in path]
+    np.testing.assert_array_equal(results[""], results["--crop"])
+    assert not np.array_equal(results[""], results["--no-crop"])
+    for crop, is_square in ((None, True), (False, False)):
+        width, height = Editor("run", ["clip"], crop=crop).canvas(5).window[2:]
+        assert (width == height) == is_square
+
+
+@pytest.mark.slow
+def test_a_model_that_draws_only_its_square_shows_the_crop():
+    write_frames("clip", [scene(10 + 5 * t, 20 + t) for t in range(24)])
+    editor = Editor("factorized-puppets", ["clip"], crop=True)
+    assert editor.draw(20).shape == (64, 64, 3)
+    first, last = (editor.original(number).astype(int) for number in (6, 18))
+    assert np.abs(first - last).mean() < 0.2 * first.std()  # the subject stays in its place
+
+
 def test_a_forecast_moves_the_last_frame():
     lstm = dict(type="predictors/lstm", num_landmarks=2, width=2, depth=1, state="points")
     node = dict(
@@ -194,15 +224,11 @@ def test_a_driver_passes_more_than_landmarks_and_remembers_earlier_batches(monke
 @for_each(
     ("line", "message"),
     [
-        (
-            "animate factorized-puppets noise.png still --crop",
-            "--crop needs a model that renders at",
-        ),
         ("forecast forecast-puppets still --box 0 0 9 9", "--box needs a model that renders at"),
         ("animate run noise.png still --layer mask", "has no layer 'mask'"),
         ("animate run noise.png still --box 100 0 50 50", "extends beyond an image of 131 x 75"),
         ("animate run noise.png still --box 0 0 0 50", "must be left, top, width and height"),
-        ("animate run noise.png still --finder motion", "finds no subject to follow"),
+        ("animate run noise.png still --finder motion", "no subject to follow"),
     ],
 )
 def test_bad_options_get_one_error(line, message, capsys):

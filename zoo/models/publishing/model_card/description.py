@@ -164,7 +164,7 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
             "Images are stretched to a square, which distorts those that are very wide or tall."
         )
     lines.append(
-        "Every image gets all landmarks, even if it shows something else."
+        "A direct call gives all landmarks, even if the image shows something else."
         + _render_training_statistics(config)
     )
     if config["task"] in TASK_VERBS:
