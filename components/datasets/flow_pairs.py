@@ -149,12 +149,10 @@ class FlowPairs(MapStyleDataset):
     def _compute_flow(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
         if not callable(self._flow):
             return dis_flow(target, source)
-        import torch  # slow to import, and DIS does without it
+        # lazy: this imports torch, which DIS does without
+        from components.data.tracking.motion.precompute_flow import estimate_flows
 
-        with torch.no_grad():
-            images = (torch.tensor(each).movedim(-1, 0)[None] / 255 for each in (target, source))
-            flow: NDArray[np.float32] = self._flow(*images)[0].movedim(0, -1).contiguous().numpy()
-        return flow
+        return next(estimate_flows(self._flow, "cpu", [(target, source)]))
 
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the target's keypoints (J, 2), or None."""

@@ -32,6 +32,7 @@ from registry.findings import Finding, format_line
 from registry.io import provenance
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_folder
+from registry.protocols import FlowEstimator
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar
 from registry.type_aliases import Array
@@ -155,16 +156,19 @@ def build_estimator(
     digest = hashlib.sha256()
     for value in net.buffers():
         digest.update(value.numpy().tobytes())
-    net.to(select_device(device))
+    chosen = select_device(device)
+    return f"{name} {digest.hexdigest()[:16]}", partial(estimate_flows, net.to(chosen), chosen)
 
-    @torch.no_grad()
-    def estimate(pairs: list[tuple[Array, Array]]) -> Iterator[Any]:
-        for start in range(0, len(pairs), CHUNK_FRAMES):
-            images = torch.from_numpy(np.stack(pairs[start : start + CHUNK_FRAMES], axis=1))
-            targets, sources = images.to(next(net.buffers()).device).movedim(-1, 2) / 255
-            yield from net(targets, sources).movedim(1, -1).cpu().numpy()
 
-    return f"{name} {digest.hexdigest()[:16]}", estimate
+@torch.no_grad()
+def estimate_flows(
+    net: FlowEstimator, device: torch.device | str, pairs: list[tuple[Array, Array]]
+) -> Iterator[Array]:
+    """Yield the flow (H, W, 2) of each pair of target and source (H, W, 3) uint8."""
+    for start in range(0, len(pairs), CHUNK_FRAMES):
+        images = torch.from_numpy(np.stack(pairs[start : start + CHUNK_FRAMES], axis=1))
+        targets, sources = images.to(device).movedim(-1, 2) / 255
+        yield from net(targets, sources).movedim(1, -1).contiguous().cpu().numpy()
 
 
 def iter_flow_chunks(

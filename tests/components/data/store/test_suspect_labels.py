@@ -54,7 +54,7 @@ def held_out(store):
 def report(store, out):
     out.mkdir()
     (out / "metrics.json").write_text(json.dumps([{"baselines": {}, "n": 8}]))
-    return summarize(store, {"heatmaps": held_out(store)}, [out], assign_folds(8), False, None, out)
+    return summarize(store, {"heatmaps": held_out(store)}, [out], assign_folds(8), False, out)
 
 
 def test_an_exchange_and_a_slip_are_listed(sets, tmp_path):

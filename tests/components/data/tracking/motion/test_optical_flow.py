@@ -488,8 +488,8 @@ def test_short_clips_are_left_out_and_unknown_annotations_too():
 @pytest.mark.parametrize(
     ("options", "text"),
     [
-        ({"gaps": (0,)}, "gaps=(0,) must be 1 or more frames"),
-        ({"gaps": ()}, "gaps=() must be 1 or more frames"),
+        ({"gaps": (0,)}, "gaps must be at least 1, not 0"),
+        ({"gaps": ()}, "gaps must be at least 1"),
         ({"gaps": (5,)}, "no clip has 10 frames. Use smaller gaps="),
         ({"stride": 3}, "the image side of 16 pixels must be a multiple of stride=3"),
         ({"flow": "exact"}, "StandIn does not know its exact flow. Set flow='dis'"),
