@@ -8,7 +8,7 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.binary.mat_cdf import read_mat
+from components.data.formats.mat_cdf import read_mat
 from components.data.media.frame_iterators import iter_images
 from registry.raw import About, RawClip
 from registry.roles import READERS

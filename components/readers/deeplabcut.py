@@ -13,7 +13,7 @@ from components.data.formats.deeplabcut import (
     read_config,
     read_deeplabcut,
 )
-from components.data.formats.stand_ins import hide_stand_ins
+from components.data.formats.detect_format import hide_stand_ins
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.moved_files import locate_files

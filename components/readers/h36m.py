@@ -8,9 +8,11 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 
-from components.data.binary.mat_cdf import import_optional, read_cdf, read_mat
+from components.data.formats.hdf5 import open_hdf5
+from components.data.formats.mat_cdf import read_cdf, read_mat
 from components.data.media.boxes import squares_around, to_squares
 from components.data.media.files import is_image, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
@@ -150,10 +152,11 @@ def read_boxes(path: Path, frames: Array, xy: Array) -> Array:
     file = path.parents[2] / "MySegmentsMat" / "ground_truth_bb" / f"{path.stem}.mat"
     if not file.is_file():
         return boxes
-    with import_optional("h5py", "the boxes of Human3.6M").File(file) as masks:
+    with open_hdf5(file, "the boxes of Human3.6M") as masks:
         references = masks["Masks"][()].ravel()
         wanted = references[frames[frames < len(references)]]
-        released = np.reshape([_mask_to_box(masks[each][()].T) for each in wanted], (-1, 4))
+        areas = (np.ascontiguousarray(masks[each][()].T != 0, np.uint8) for each in wanted)
+        released = np.reshape(list(map(cv2.boundingRect, areas)), (-1, 4))
     valid = released[:, 2] > 0
     boxes[: len(released)][valid] = to_squares(released[valid])
     return boxes
@@ -173,12 +176,3 @@ def _frame_loader(path: Path, frames: Array) -> Any:
         files = sorted(filter(is_image, folder.iterdir()), key=natural_sort_key)
         return partial(iter_images, [files[t] for t in frames if t < len(files)])
     return partial(iter_video_frames, video, frames.tolist())
-
-
-def _mask_to_box(mask: Array) -> tuple[int, int, int, int]:
-    """Return the rectangle of ones in a mask (H, W)."""
-    columns, rows = np.flatnonzero(mask.any(axis=0)), np.flatnonzero(mask.any(axis=1))
-    if not len(columns):
-        return 0, 0, 0, 0
-    left, top = int(columns[0]), int(rows[0])
-    return left, top, int(columns[-1]) + 1 - left, int(rows[-1]) + 1 - top

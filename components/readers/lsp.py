@@ -7,11 +7,11 @@ from functools import partial
 from pathlib import Path
 
 import numpy as np
-from PIL import Image
-from scipy.io import loadmat
-from scipy.io.matlab import MatReadError
 
+from components.data.formats.mat_cdf import read_mat
 from components.data.media.frame_iterators import iter_images
+from components.data.media.images import image_size
+from components.data.media.resize import source_window
 from registry.raw import About, RawClip
 from registry.roles import READERS
 from registry.type_aliases import Array
@@ -92,10 +92,10 @@ class LSP:
 def _read_joints(file: Path, count: int) -> Array:
     """Return x, y and the flag (N, count, 3)."""
     try:
-        joints: Array = loadmat(file)["joints"]
+        joints: Array = read_mat(file)["joints"]
         if joints.ndim != 3 or joints.shape[:2] != (3, count):
             raise ValueError(f"the shape is {joints.shape}, not (3, {count}, people)")
-    except (MatReadError, OSError, ValueError, KeyError, IndexError, TypeError) as error:
+    except (OSError, ValueError, KeyError, IndexError, TypeError) as error:
         raise ValueError(
             f"readers/lsp: '{file}' has no joints of Leeds Sports Pose ({error}). Download the "
             "original set again; the extended one is another set."
@@ -106,9 +106,6 @@ def _read_joints(file: Path, count: int) -> Array:
 def _square_around(file: Path) -> Array | None:
     """Return the box (1, 4) that pads a photograph; None if reading it will report an error."""
     try:
-        with Image.open(file) as image:
-            width, height = image.size
+        return np.array([source_window(image_size(file), "pad", None)], float)
     except OSError:
         return None
-    side = max(width, height)
-    return np.array([[(width - side) // 2, (height - side) // 2, side, side]], float)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.binary.mat_cdf import read_mat
+from components.data.formats.mat_cdf import read_mat
 from components.data.formats.pts import FACE_EDGES, FACE_FLIPS, FACE_NAMES
 from components.data.media.boxes import squares_around
 from components.data.media.files import natural_sort_key

@@ -15,6 +15,7 @@ from components.data.formats.labels import (
     OCCLUDED,
     VISIBLE,
 )
+from components.data.formats.mat_cdf import read_mat
 from components.data.media.boxes import to_squares
 from components.data.media.files import natural_sort_key
 from components.data.media.frame_iterators import iter_images
@@ -101,18 +102,15 @@ class PennAction:
 
     def _read(self, label: Path) -> tuple[str, str, RawClip]:
         """Return the action, the view and the clip of a label file, whose pixels count from 1."""
-        from scipy.io import loadmat  # slow to import
-        from scipy.io.matlab import MatReadError
-
         try:
-            mat = loadmat(label)
+            mat = read_mat(label)
             # some files store small unsigned integers, which would overflow below
             points = np.stack([mat["x"], mat["y"]], -1).astype(np.float64)
             is_visible = mat["visibility"].astype(bool)
             action, view = str(mat["action"][0]), str(mat["pose"][0])
             corners = mat["bbox"].astype(np.float64).reshape(-1, 4) - 1
             is_train = int(mat["train"].astype(int).ravel()[0]) == 1
-        except (KeyError, ValueError, IndexError, NotImplementedError, MatReadError) as error:
+        except (KeyError, ValueError, IndexError, OSError) as error:
             raise ValueError(f"'{label}' is not a Penn Action label file ({error}).") from error
         placed = (points > 1).any(-1)  # the others are left in the top left corner
         visible = np.where(is_visible, VISIBLE, np.where(placed, OCCLUDED, MISSING))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from components.data.formats.stand_ins import hide_stand_ins
+from components.data.formats.detect_format import hide_stand_ins
 from components.data.formats.yolo import read_yolo_dataset
 from components.data.sources.instance_crops import instance_clips
 from components.data.sources.label_corrections import correct_labels

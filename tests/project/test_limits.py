@@ -50,7 +50,6 @@ CONSTANTS = {
     "keypoints of an instance": label_limits.MAX_KEYPOINTS,
     "columns": label_limits.MAX_COLUMNS,
     "points in all": label_limits.MAX_POINTS,
-    "levels of nesting": label_limits.MAX_DEPTH,
     "regions in a file": regions.MAX_REGIONS,
     "corners of a region or zone": regions.MAX_CORNERS,
     "animals in a region": regions.MAX_ANIMALS,

@@ -21,13 +21,14 @@ from components.data.formats.labels import (
     make_labels,
 )
 from components.data.formats.limits import (
-    MAX_POINTS,
-    LimitError,
-    check_json_depth,
-    check_limit,
     check_shape,
 )
-from components.data.formats.text import local_name, portable_name, read_text
+from components.data.formats.text import (
+    explain_errors,
+    local_name,
+    portable_name,
+    read_text,
+)
 from components.data.media.files import natural_sort_key
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array, PathLike
@@ -50,32 +51,12 @@ def read_coco(path: PathLike) -> Labels:
         ValueError: the file is empty, too large, or not a COCO keypoint file.
     """
     text = read_text(path)
-    _check_limits(path, text)
-    try:
+    advice = "It needs 'images', and 'annotations' with 'keypoints' or a 'bbox'."
+    with explain_errors(path, "a COCO keypoint file", advice):
         data = json.loads(text, object_hook=_without_masks)
         del text
+        check_shape(path, max(len(data["images"]), len(data["annotations"])))
         return _convert(path, data)
-    except LimitError:
-        raise
-    except (json.JSONDecodeError, LookupError, TypeError, AttributeError, OverflowError) as error:
-        raise ValueError(
-            f"'{path}' is not a COCO keypoint file ({type(error).__name__}: {error}). It needs "
-            "'images', and 'annotations' with 'keypoints' or a 'bbox'."
-        ) from error
-    except ValueError as error:
-        raise ValueError(f"'{path}': {error}") from error
-
-
-def _check_limits(path: PathLike, text: str) -> None:
-    """Measure the text, because parsing it takes several times its size in memory."""
-    check_shape(path, max(text.count('"image_id"'), text.count('"file_name"')))
-    total = 0
-    for match in re.finditer(r'"keypoints"\s*:\s*\[([^\]]*)', text):
-        count = text.count(",", *match.span(1)) // 3 + 1
-        total += count
-        check_shape(path, 0, count)
-        check_limit(path, total, MAX_POINTS, "points (instances x keypoints)")
-    check_json_depth(path, text)
 
 
 def _without_masks(entry: Json) -> Json:

@@ -6,8 +6,7 @@ import csv
 import math
 import re
 import unicodedata
-from collections.abc import Iterator, Sequence
-from itertools import chain
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +19,6 @@ from components.data.formats.spreadsheet import (
     SCORE_TITLES,
     Column,
     NumberParser,
-    Row,
     Table,
     cell_error,
     column_roles,
@@ -31,7 +29,6 @@ from components.data.formats.spreadsheet import (
     group_rows,
     is_image_name,
     open_table,
-    pad_row,
     point_columns,
     title_key,
     unescape_cell,
@@ -41,10 +38,9 @@ from components.data.media.files import VIDEO_SUFFIXES, natural_sort_key
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array, PathLike
 
-__all__ = ["escape_cell", "parse_table", "read_rows", "read_table", "unescape_cell", "write_csv"]
+__all__ = ["escape_cell", "parse_table", "read_table", "unescape_cell", "write_csv"]
 
 
-_DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
 _SAVED_NUMBER = re.compile(r"'?(\d+)(?:\.0)?")  # as text in a spreadsheet, or as a float by pandas
 FILLED = "filled"  # the title of a column of 0 and 1, or its end after the keypoint's name
 TIDY_COLUMNS = ["file", "time", "individual", "keypoint", "x", "y", "score"]
@@ -64,30 +60,6 @@ _LAYOUTS = (
     "Wide tables need NAME_x, NAME_y; long tables keypoint, x, y; both need file, video + frame, "
     "frame or id."
 )
-
-
-def read_rows(path: PathLike) -> list[list[str]]:
-    """Return the cells of a CSV file from its header on, as rows of equal length.
-
-    Title rows above a keypoint header, empty rows, spaces around cells and formula escapes are
-    removed. Unless commas separate the cells, decimal commas become points.
-
-    Raises:
-        FileNotFoundError: the file does not exist.
-        ValueError: it is empty, too large or not a CSV file, or a row is longer than the header.
-    """
-    table = open_table(path)
-    width = max(len(cells) for _, cells in table.header)
-    rows = []
-    for number, cells in chain(table.header, table.body):
-        if any(cells[width:]):
-            raise cell_error(path, number, width, "the row is longer than the header.")
-        if table.separator != ",":
-            cells = [c.replace(",", ".") if _DECIMAL_COMMA.fullmatch(c) else c for c in cells]
-        rows.append([unescape_cell(cell) for cell in pad_row(cells, width)[:width]])
-    if len(table.header) == 1 and (j := column_roles(rows[0]).get("file")) is not None:
-        rows[0][j] = "file"
-    return rows
 
 
 def read_table(path: PathLike, is_result: bool = False) -> Labels:
@@ -160,7 +132,10 @@ def _read_columns(
     individuals, individual_ids = [""], np.zeros(len(values), np.int32)
     notes: list[str] = []
     if column := texts.get("individual") or texts.get("track"):
-        usual = _usual_spellings(column, frames, texts.get("keypoint"))
+        # If both spellings have the same point in one frame, they are two animals.
+        keypoints = texts.get("keypoint")
+        points = group_rows(frames.ids, keypoints.ids)[1] if keypoints else frames.ids
+        usual = _usual_spellings(column, points)
         notes += [
             f"'{table.path}': the individual {a!r} is taken for {b!r}." for a, b in usual.items()
         ]
@@ -178,21 +153,17 @@ def _read_columns(
     return fields, texts, values
 
 
-def _fold(name: str) -> str:
-    return unicodedata.normalize("NFKC", name).casefold().strip(".")
+def _usual_spellings(column: Column, groups: Array) -> dict[str, str]:
+    """Return the usual form of each name that was typed in another way in some rows.
 
-
-def _usual_spellings(column: Column, frames: Column, keypoints: Column | None) -> dict[str, str]:
-    """Return the usual name of each individual that was typed in another way in some rows."""
-    if len(set(map(_fold, column.values))) == len(column.values):
-        return {}
-    points = frames.ids if keypoints is None else group_rows(frames.ids, keypoints.ids)[1]
+    Two spellings within one of the rows' ``groups`` (N,) are two names.
+    """
     commonest: dict[str, int] = {}
     usual = {}
     for j in np.argsort(-np.bincount(column.ids), kind="stable").tolist():
-        k = commonest.setdefault(_fold(column.values[j]), j)
-        # If both spellings have the same point in one frame, they are two animals.
-        if k != j and not np.isin(points[column.ids == j], points[column.ids == k]).any():
+        folded = unicodedata.normalize("NFKC", column.values[j]).casefold().strip(".")
+        k = commonest.setdefault(folded, j)
+        if k != j and not np.isin(groups[column.ids == j], groups[column.ids == k]).any():
             usual[column.values[j]] = column.values[k]
     return usual
 
@@ -320,20 +291,9 @@ def _read_wide(table: Table) -> Labels:
     return Labels(names=tuple(names), xy=xy, scores=scores, **fields)
 
 
-def _limit_keypoints(path: PathLike, rows: Iterator[Row], column: int) -> Iterator[Row]:
-    """Pass the rows of a long table on, and stop as soon as they name too many keypoints."""
-    names: set[str] = set()
-    for row in rows:
-        if (cell := row[1][column : column + 1]) and cell[0] not in names:
-            names.add(cell[0])
-            check_shape(path, 0, len(names) - 2)  # less an empty cell and a repeated header
-        yield row
-
-
 def _read_long(table: Table) -> Labels:
     roles = column_roles(table.header[0][1])
     numbers = [roles["x"], roles["y"], *[roles[key] for key in SCORE_TITLES if key in roles][:1]]
-    table.body = _limit_keypoints(table.path, table.body, roles["keypoint"])
     fields, texts, values = _read_columns(table, numbers)
     axes = [("the point", dict(zip(("x", "y", "score"), range(len(numbers)))))]
     points, scores = gather_points(
@@ -345,13 +305,9 @@ def _read_long(table: Table) -> Labels:
         problem = "the keypoint has no name. Fill it in."
         raise table.error(keypoints.first_row(""), roles["keypoint"], problem)
     table.check_shape(len(starts), len(names), values.size)
-    spellings: dict[str, int] = {}
-    for j, name in enumerate(names):
-        k = spellings.setdefault(_fold(name), j)
-        # Two spellings in one instance are two keypoints; otherwise one is likely a typo.
-        if k != j and not np.isin(rows[columns == j], rows[columns == k]).any():
-            problem = f"{name!r} is also spelled {names[k]!r}. Use one spelling."
-            raise table.error(keypoints.first_row(name), roles["keypoint"], problem)
+    for name, usual in _usual_spellings(keypoints, rows).items():
+        problem = f"{name!r} is also spelled {usual!r}. Use one spelling."
+        raise table.error(keypoints.first_row(name), roles["keypoint"], problem)
     is_listed = np.zeros((len(starts), len(names)), bool)
     is_listed[rows, columns] = True
     if is_listed.sum() < len(rows):

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
+
+import numpy as np
 
 from components.data.formats.coco import read_coco
 from components.data.formats.csv_tables import read_table
 from components.data.formats.deeplabcut import read_deeplabcut
+from components.data.formats.frame_names import list_frames
 from components.data.formats.hdf5 import open_hdf5
 from components.data.formats.imglab import read_imglab
 from components.data.formats.labelling_tools.cvat import is_cvat, read_cvat
@@ -21,9 +25,8 @@ from components.data.formats.nwb import read_nwb
 from components.data.formats.pose_tables import read_pose_table
 from components.data.formats.pts import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
-from components.data.formats.stand_ins import hide_stand_ins
 from components.data.formats.text import read_text
-from components.data.formats.yolo import is_yolo, read_yolo
+from components.data.formats.yolo import is_yolo, read_yolo_dataset
 
 EXPORT_FILES = ("annotations.xml", "result.json", "annotations/person_keypoints_*.json")
 
@@ -79,7 +82,7 @@ def _read(
     read_csv: Callable[[str], Labels],
 ) -> Labels:
     if Path(path).suffix.lower() in (".yaml", ".yml") or is_yolo(path):
-        return read_yolo(path)
+        return read_yolo_dataset(path).labels
     path = find_export(path)
     suffix = Path(path).suffix.lower()
     if Path(path).is_dir() or suffix == ".pts":
@@ -117,3 +120,31 @@ def _read_json_or_xml(path: str | os.PathLike[str]) -> Labels:
         read = read_label_studio if is_label_studio(text) else read_coco
     del text  # it may take a gigabyte
     return read(path)
+
+
+def hide_stand_ins(labels: Labels, path: str | os.PathLike[str], is_result: bool = False) -> Labels:
+    """Make the points at 0, 0 or at one whole negative number twice missing, with a note.
+
+    A keypoint that is always at 0, 0 stays, since it may be a corner of the apparatus. So does a
+    point of a result that has a positive score there, and everything in a result's ``npz``.
+    """
+    x, y = labels.xy[..., 0], labels.xy[..., 1]
+    is_hidden = (x == y) & (x <= 0)
+    if not is_hidden.any() or (is_result and labels.format == "npz"):
+        return labels
+    at_origin = is_hidden & (x == 0)
+    is_meant = at_origin & (at_origin == np.isfinite(x)).all(axis=0)
+    if is_result and labels.scores is not None:
+        is_meant |= at_origin & (labels.scores > 0)
+    is_hidden &= (x == np.rint(x)) & ~is_meant
+    if not is_hidden.any():
+        return labels
+    places = " or ".join(f"{value:g}, {value:g}" for value in np.unique(x[is_hidden])[::-1][:3])
+    frames = list_frames(labels.frames[frame] for frame in labels.frame_ids[is_hidden.any(axis=1)])
+    note = f"'{path}': {is_hidden.sum()} points at {places} count as hidden: {frames}."
+    return replace(
+        labels,
+        xy=np.where(is_hidden[..., None], np.nan, labels.xy),
+        scores=None if labels.scores is None else np.where(is_hidden, np.nan, labels.scores),
+        notes=(*labels.notes, note),
+    )

@@ -24,12 +24,6 @@ class FrameNames(Sequence[str]):
             return (self.prefix, self.length) == (other.prefix, other.length)
         return self[:] == other if isinstance(other, list) else NotImplemented
 
-    def __add__(self, other: list[str] | FrameNames) -> list[str]:
-        return self[:] + other[:]
-
-    def __radd__(self, other: list[str]) -> list[str]:
-        return other + self[:]
-
     def __len__(self) -> int:
         return self.length
 

@@ -33,7 +33,7 @@ _NUMPY_GLOBALS: dict[tuple[str, str], Any] = {
 
 
 def import_extra(purpose: str, *modules: str) -> list[Any]:
-    """Import modules of the extra ``formats``.
+    """Import modules of the extras ``formats`` and ``data``.
 
     Raises:
         ValueError: some are not installed; the message names all of them.
@@ -46,7 +46,7 @@ def import_extra(purpose: str, *modules: str) -> list[Any]:
             missing.append(module.replace("_", "-"))
     if missing:
         raise ValueError(
-            f"reading {purpose} needs {' and '.join(missing)}, of the extra 'formats'. Install "
+            f"reading {purpose} needs {' and '.join(missing)}. Install "
             f"with: pip install {' '.join(missing)}"
         )
     return loaded

@@ -204,11 +204,11 @@ class Labels:
             return replace(self, scores=(~self.filled).astype(np.float32))
         return replace(self, scores=np.broadcast_to(np.float32(1), self.xy.shape[:2]))
 
-    def with_rounded_scores(self, decimals: int = 4) -> Labels:
+    def with_rounded_scores(self) -> Labels:
         """Round the scores for a text file; NaN becomes 0."""
         if self.scores is None:
             return self
-        scores = np.nan_to_num(self.scores).round(decimals)
+        scores = np.nan_to_num(self.scores).round(4)
         return replace(self, scores=scores.astype(np.float32, copy=False))
 
     def absolute_media(self) -> list[str]:

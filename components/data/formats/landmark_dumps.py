@@ -27,6 +27,7 @@ from components.data.formats.mediapipe import (
 from components.data.formats.text import (
     JSON_SUFFIXES,
     UnparsableFileError,
+    explain_errors,
     read_json_values,
     read_text,
 )
@@ -171,8 +172,9 @@ def _is_known_count(count: int) -> bool:
 
 def _read_json(file: Path) -> tuple[list[str], Array]:
     sets: dict[str, list[Pose]] = defaultdict(list)
-    for key, pose in _find_poses(read_json_values(file), ""):
-        sets[key].append(pose)
+    with explain_errors(file, "a file of landmarks", ADVICE):
+        for key, pose in _find_poses(read_json_values(file), ""):
+            sets[key].append(pose)
     if not sets:
         return [], np.empty((0, 0, 2))
     poses = sets[_choose_set(file, sets)]

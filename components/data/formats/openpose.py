@@ -106,7 +106,14 @@ def _read_frames(file: Path) -> list[tuple[list[int], list[Array]]]:
     values = read_json_values(file)
     try:
         return [(_read_size(frame), _read_bodies(frame)) for frame in _find_frames(values)]
-    except (ValueError, TypeError, KeyError, AttributeError, OverflowError) as error:
+    except (
+        ValueError,
+        TypeError,
+        KeyError,
+        AttributeError,
+        OverflowError,
+        RecursionError,
+    ) as error:
         raise ValueError(
             f"'{file}' is not as OpenPose writes it ({error}). Each of its 'people' needs "
             "'pose_keypoints_2d', with x, y and a score for each keypoint. Correct it, or save it "

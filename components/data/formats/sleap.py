@@ -22,11 +22,10 @@ from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
     LimitError,
-    check_json_depth,
     check_limit,
     check_shape,
 )
-from components.data.formats.text import native_name
+from components.data.formats.text import local_name
 from components.data.media.files import IMAGE_SUFFIXES, is_image, natural_sort_key
 from components.data.media.images import convert_exif_points
 from registry.runtime.progress import write_line
@@ -91,10 +90,6 @@ def _load(sio: Any, path: PathLike, file: Any) -> Any:
     check_shape(path, max(len(file["instances"]), len(file["frames"])))
     points = sum(len(file.get(name, ())) for name in ("points", "pred_points"))
     check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
-    if description := file["metadata"].attrs.get("json"):
-        check_json_depth(
-            path, description if isinstance(description, str) else description.decode()
-        )
     # videos are read frame by frame, whatever their size
     check_dataset_sizes(path, [n for n in walk(file) if not n.name.endswith("/video")])
     name = str(Path(path).absolute())
@@ -163,10 +158,6 @@ def _lineage(video: Any) -> Iterator[Any]:
         video = video.source_video
 
 
-def _posix(path: Any) -> str:
-    return native_name(str(path).replace("\\", "/"))
-
-
 def _locate_frame(video: Any, index: int, is_analysis: bool) -> tuple[Source, str]:
     """Return the source of a frame, and the frame's name in it."""
     metadata, filename = video.backend_metadata, video.filename
@@ -179,13 +170,13 @@ def _locate_frame(video: Any, index: int, is_analysis: bool) -> tuple[Source, st
         names = [link.filename for link in _lineage(video)]
         original = next((n for n in names if not str(n).endswith(".slp")), None)
         if isinstance(original, list):
-            image = PurePosixPath(_posix(original[index]))
-            return Source(str(image.parent), True, _posix(filename), dataset), image.name
-        name = original or f"{_posix(filename)}/{(dataset or 'video').partition('/')[0]}"
-        return Source(_posix(name), False, _posix(filename), dataset), f"{index:06d}"
+            image = PurePosixPath(local_name(original[index]))
+            return Source(str(image.parent), True, local_name(filename), dataset), image.name
+        name = original or f"{local_name(filename)}/{(dataset or 'video').partition('/')[0]}"
+        return Source(local_name(name), False, local_name(filename), dataset), f"{index:06d}"
     elif Path(filename).suffix.lower() not in set(IMAGE_SUFFIXES) - {".tif", ".tiff"}:
-        return Source(_posix(filename), False, "", dataset, input_format, size), f"{index:06d}"
-    image = PurePosixPath(_posix(filename))
+        return Source(local_name(filename), False, "", dataset, input_format, size), f"{index:06d}"
+    image = PurePosixPath(local_name(filename))
     name = f"{index:06d}" if is_analysis and isinstance(video.filename, str) else image.name
     return Source(str(image.parent), is_folder=True), name
 

@@ -1,21 +1,22 @@
-"""Read the text files of users: UTF-8 or UTF-16, as plain text, JSON or YAML."""
+"""Read the text files of users: UTF-8 or UTF-16, as plain text, JSON, XML or YAML."""
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
+from xml.etree import ElementTree
 
 import yaml
 
 from components.data.formats.limits import (
-    MAX_DEPTH,
     MAX_YAML_BYTES,
+    LimitError,
     check_file_size,
-    check_json_depth,
     check_limit,
 )
 
@@ -54,20 +55,50 @@ def read_json_values(path: str | os.PathLike[str]) -> list[Any]:
     Raises:
         FileNotFoundError, ValueError: as `read_text`, or the file is not valid JSON.
     """
-    text = read_text(path)
-    check_json_depth(path, text)
-    decoder = json.JSONDecoder()
+    text, decoder = read_text(path), json.JSONDecoder()
     values = []
     end = 0
     while start := _NOT_BLANK.search(text, end):
         try:
             value, end = decoder.raw_decode(text, start.start())
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             raise UnparsableFileError(
                 f"'{path}' is not valid JSON ({error}). Correct it, or save it again."
             ) from error
         values.append(value)
     return values
+
+
+def read_xml(path: str | os.PathLike[str]) -> ElementTree.Element:
+    """Return the root of an XML file.
+
+    Raises:
+        FileNotFoundError, ValueError: as `read_text`, or the file is not valid XML.
+    """
+    text = read_text(path)
+    if "<!ENTITY" in text:  # they can expand without bound
+        raise ValueError(f"'{path}' defines entities. Export the annotations again without them.")
+    try:
+        return ElementTree.fromstring(text)
+    except ElementTree.ParseError as error:
+        raise ValueError(f"'{path}' is not valid XML ({error}). Export it again.") from error
+
+
+@contextlib.contextmanager
+def explain_errors(path: str | os.PathLike[str], kind: str, advice: str) -> Iterator[None]:
+    """Turn what a block raises for a file of another layout into a ValueError that names it."""
+    try:
+        yield
+    except RecursionError:
+        raise LimitError(f"'{path}' is nested too deeply. Is it the right file?") from None
+    except (json.JSONDecodeError, LookupError, TypeError, AttributeError, OverflowError) as error:
+        raise ValueError(
+            f"'{path}' is not {kind} ({type(error).__name__}: {error}). {advice}"
+        ) from error
+    except ValueError as error:
+        if f"'{path}'" in str(error):
+            raise
+        raise ValueError(f"'{path}': {error}") from error
 
 
 def stream_lines(path: str | os.PathLike[str]) -> tuple[Callable[[], Iterator[str]], int] | None:
@@ -111,14 +142,10 @@ def read_yaml(path: str | os.PathLike[str], *, is_typed: bool = False) -> Any:
         ValueError: it is not valid YAML, or exceeds a size limit.
     """
     check_limit(path, Path(path).stat().st_size, MAX_YAML_BYTES, "bytes")
-    text, depth = read_text(path), 0
-    text = text.replace("\xa0", " ") if is_typed else text
+    text = read_text(path).replace("\xa0", " ") if is_typed else read_text(path)
     try:
-        for event in yaml.parse(text, yaml.BaseLoader):
-            depth += isinstance(event, yaml.CollectionStartEvent)
-            depth -= isinstance(event, yaml.CollectionEndEvent)
-            check_limit(path, depth, MAX_DEPTH, "levels of nesting")
-        return yaml.load(text, _UniqueKeyLoader if is_typed else yaml.BaseLoader)
+        with explain_errors(path, "valid YAML", "Correct it."):
+            return yaml.load(text, _UniqueKeyLoader if is_typed else yaml.BaseLoader)
     except yaml.YAMLError as error:
         reason = " ".join(str(error).replace('in "<unicode string>", ', "in ").split())
         hint = " Use spaces in place of tabs." if "'\\t'" in reason else " Check its indentation."

@@ -13,17 +13,22 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from PIL import ExifTags, Image
 
 from components.data.formats.labels import MISSING, OCCLUDED, VISIBLE, Labels, make_labels
 from components.data.formats.limits import (
     MAX_YAML_BYTES,
     check_file_size,
-    check_json_depth,
     check_shape,
 )
-from components.data.formats.text import decode_text, native_name, read_text, read_yaml
+from components.data.formats.text import (
+    decode_text,
+    explain_errors,
+    local_name,
+    read_text,
+    read_yaml,
+)
 from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
+from components.data.media.images import image_size
 from registry.findings import Finding, warn
 from registry.type_aliases import Array, PathLike
 
@@ -57,11 +62,6 @@ def is_yolo(path: PathLike) -> bool:
     return bool(_pose_configs(Path(path)))
 
 
-def read_yolo(path: PathLike) -> Labels:
-    """Return the instances of all splits; see `read_yolo_dataset`."""
-    return read_yolo_dataset(path).labels
-
-
 def read_yolo_dataset(path: PathLike) -> YoloDataset:
     """Read a YOLO pose dataset from its YAML file, or from the folder that has it.
 
@@ -72,6 +72,7 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
 
     Raises:
         FileNotFoundError: there is no such YAML file, or the images of a split are not found.
+        OSError: an image cannot be read.
         ValueError: the YAML file or a label is invalid, or a limit is exceeded.
     """
     config_path = _find_config(Path(path))
@@ -97,7 +98,7 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
             unlabelled.append(name)
             continue
         check_shape(config_path, len(files) + len(instances), len(names))
-        size = _image_size(image)
+        size = image_size(image)
         for line, class_id, points in instances:
             columns = columns_by_class.get(class_id, columns_by_class.get(None))
             if columns is None:
@@ -169,16 +170,9 @@ def _load_yaml(path: Path) -> dict[str, Any]:
 
 def _load_notes(path: Path) -> dict[str, Any]:
     """Return what the YAML file of an export of Label Studio would hold."""
-    text = read_text(path)
-    check_json_depth(path, text)
-    try:
-        names: list[str] = next(
-            (c["keypoints"] for c in json.loads(text)["categories"] if "keypoints" in c), []
-        )
-    except (json.JSONDecodeError, LookupError, TypeError) as error:
-        raise ValueError(
-            f"'{path}' is not that of Label Studio ({error}). Export again."
-        ) from error
+    with explain_errors(path, "that of Label Studio", "Export again."):
+        categories = json.loads(read_text(path))["categories"]
+        names: list[str] = next((c["keypoints"] for c in categories if "keypoints" in c), [])
     files = (file for file in sorted(path.parent.glob("labels/[!.]*.txt")) if file.stat().st_size)
     lines = (decode_text(file.read_bytes(), file).strip().partition("\n")[0] for file in files)
     count = len(names) or (len(next(filter(None, lines), "").split()) - 5) // 3
@@ -261,12 +255,11 @@ def _split_sources(path: Path, config: dict[str, Any], key: str) -> Iterator[Pat
     """Yield the folders and image lists of a split."""
     entries = config.get(key, [])
     root = path.parent
-    stated_root = native_name(str(config["path"])) if isinstance(config.get("path"), str) else "."
-    stated_root = stated_root.replace("\\", "/")
+    stated_root = local_name(config["path"]) if isinstance(config.get("path"), str) else "."
     for entry in entries if isinstance(entries, list) else [entries]:
         if not isinstance(entry, str):
             raise ValueError(f"'{key}' of '{path}' must be a path or a list of paths.")
-        relative = Path(native_name(entry.replace("\\", "/")))
+        relative = Path(local_name(entry))
         # 'path' often names a folder of the machine that wrote the file, and Roboflow writes
         # ../train/images for a folder beside the file. The dataset's own folder comes first.
         candidates = [root / stated_root / relative] if stated_root != "." else []
@@ -296,7 +289,7 @@ def _split_images(path: Path, config: dict[str, Any], key: str) -> Iterator[Path
         check_shape(source, len(lines))
         for number, line in enumerate(lines, 1):
             if line.strip():
-                listed = Path(native_name(line.strip().replace("\\", "/")))
+                listed = Path(local_name(line.strip()))
                 # The list may begin with folders of another machine, or with CVAT's "data".
                 tails = (Path(*listed.parts[k:]) for k in range(max(len(listed.parts) - 1, 1)))
                 image = next(filter(Path.is_file, (source.parent / t for t in tails)), None)
@@ -376,17 +369,3 @@ def _read_labels(
             )
         if flags.any():
             yield number, int(values[0]), np.column_stack((xy, flags))
-
-
-def _image_size(path: Path) -> tuple[int, int]:
-    """Return width and height as the image is displayed, from its header."""
-    try:
-        with Image.open(path) as image:
-            width, height = image.size
-            # Pillow decodes a whole PNG to look for EXIF data that its header does not have.
-            has_exif = image.format != "PNG" or "exif" in image.info
-            rotated = has_exif and image.getexif().get(ExifTags.Base.Orientation) in (5, 6, 7, 8)
-            rotated = rotated and image.format != "TIFF"  # Pillow reports its size as displayed
-    except (OSError, Image.DecompressionBombError) as error:
-        raise ValueError(f"cannot read the image '{path}' ({error}). Replace it.") from error
-    return (height, width) if rotated else (width, height)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from components.data.formats.csv_tables import read_rows
+from components.data.formats.spreadsheet import column_roles, open_table, title_key
 from components.data.formats.text import native_name
 from components.data.media.files import (
     has_video_signature,
@@ -186,15 +186,14 @@ def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[R
     Raises:
         ValueError: the table lacks a column.
     """
-    groups = defaultdict(list)
-    header, *rows = read_rows(table)
-    if missing := {"file", *columns} - set(header):
+    opened = open_table(table)
+    roles, keys = column_roles(opened.header[0][1]), [*map(title_key, ("file", *columns))]
+    if missing := set(keys) - roles.keys():
         raise ValueError(f"'{table}' has no column {', '.join(sorted(missing))}.")
-    indices = [header.index(column) for column in columns]
-    for row in rows:
-        groups["/".join(row[i] for i in indices)].append(
-            root / native_name(row[header.index("file")])
-        )
+    texts, _ = opened.read([roles[key] for key in keys], [])
+    groups = defaultdict(list)
+    for file, *parts in zip(*([each.values[k] for k in each.ids.tolist()] for each in texts)):
+        groups["/".join(parts)].append(root / native_name(file))
     clips = []
     for name in sorted(groups, key=natural_sort_key):
         first, *others = sorted(groups[name], key=natural_sort_key)

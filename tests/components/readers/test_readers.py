@@ -87,8 +87,8 @@ def test_h36m_halves_strides_boxes_and_names(release):
 
 
 def test_h36m_reads_only_the_masks_of_frames_that_it_stores(release, tmp_path, monkeypatch):
-    read, original = [], h36m_reader._mask_to_box
-    monkeypatch.setattr(h36m_reader, "_mask_to_box", lambda m: read.append(1) or original(m))
+    read, original = [], h36m_reader.cv2.boundingRect
+    monkeypatch.setattr(h36m_reader.cv2, "boundingRect", lambda m: read.append(1) or original(m))
     reader = H36M(raw=str(release("h36m")), stride=4, test_stride=8)
     for _ in range(2):  # the second call finds every clip finished
         prepare(reader, tmp_path, origin={"reader": "h36m"}, image_size=16)

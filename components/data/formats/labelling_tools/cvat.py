@@ -9,7 +9,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
-from xml.etree.ElementTree import Element, ParseError, fromstring
+from xml.etree.ElementTree import Element
 
 import numpy as np
 
@@ -22,14 +22,7 @@ from components.data.formats.labels import (
     Source,
     from_named_points,
 )
-from components.data.formats.limits import (
-    MAX_POINTS,
-    LimitError,
-    check_limit,
-    check_shape,
-    check_xml_depth,
-)
-from components.data.formats.text import local_name, read_text
+from components.data.formats.text import explain_errors, local_name, read_xml
 from registry.findings import Finding, warn
 from registry.type_aliases import PathLike
 
@@ -55,22 +48,10 @@ def read_cvat(path: PathLike) -> Labels:
         ValueError: it is damaged, has no points, does not say which of them belong together, or
             exceeds a size limit.
     """
-    text = read_text(path)
-    check_shape(path, max(text.count("<skeleton"), text.count("<image ")))
-    check_limit(path, text.count("<points") + text.count(";"), MAX_POINTS, "points")
-    check_xml_depth(path, text)
-    try:
-        root = fromstring(text)
+    root = read_xml(path)
+    with explain_errors(path, "an XML file of CVAT", "Export again."):
         frames = _shapes_by_frame(path, root)
         rows = [row for frame, shapes in frames.items() for row in _instances(frame, shapes)]
-    except LimitError:
-        raise
-    except (ParseError, KeyError) as error:
-        raise ValueError(
-            f"'{path}' is not an XML file of CVAT ({type(error).__name__}: {error}). Export again."
-        ) from error
-    except ValueError as error:
-        raise ValueError(f"'{path}': {error}") from error
     order = [label.findtext("name", "") for label in root.iterfind("meta//label")]
     labels = from_named_points(path, rows, order, _edges(root))
     if root.find("track") is None or not _is_task_of_images(root):

@@ -13,8 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from components.data.formats.labels import VISIBLE, Labels, NamedPoints, from_named_points
-from components.data.formats.limits import MAX_POINTS, check_json_depth, check_limit
-from components.data.formats.text import local_name, read_text
+from components.data.formats.text import explain_errors, local_name, read_text
 from components.data.media.files import IMAGE_SUFFIXES
 from registry.findings import Finding, warn
 from registry.type_aliases import PathLike
@@ -41,12 +40,9 @@ def read_label_studio(path: PathLike) -> Labels:
         ValueError: it is damaged, has no keypoints, does not say which of them belong together, or
             exceeds a size limit.
     """
-    text = read_text(path)
-    check_limit(path, text.count('"x"'), MAX_POINTS, "points")
-    check_json_depth(path, text)
     rows: list[NamedPoints] = []
-    try:
-        tasks = json.loads(text)
+    with explain_errors(path, "a JSON export of Label Studio", "Export it again."):
+        tasks = json.loads(read_text(path))
         by_image = defaultdict(list)
         for task in tasks if isinstance(tasks, list) else [tasks]:
             for annotation, regions in _annotations(task):
@@ -54,13 +50,6 @@ def read_label_studio(path: PathLike) -> Labels:
                 by_image[_image_name(task)].append((rank, regions))
         for image, versions in by_image.items():
             rows += _instances(image, max(reversed(versions), key=lambda each: each[0])[1])
-    except (json.JSONDecodeError, LookupError, TypeError, AttributeError, OverflowError) as error:
-        raise ValueError(
-            f"'{path}' is not a JSON export of Label Studio ({type(error).__name__}: {error}). "
-            "Export it again."
-        ) from error
-    except ValueError as error:
-        raise ValueError(f"'{path}': {error}") from error
     if repeated := [image for image, versions in by_image.items() if len(versions) > 1]:
         message = (
             "'{path}': {count} images have several annotations, such as '{example}'. The ground "

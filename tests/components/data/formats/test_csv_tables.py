@@ -11,7 +11,6 @@ import pytest
 
 from components.data.formats.csv_tables import (
     escape_cell,
-    read_rows,
     read_table,
     unescape_cell,
     write_csv,
@@ -315,17 +314,7 @@ def test_names_do_not_become_formulas(tmp_path):
     np.testing.assert_array_equal(table.iloc[:, 2:], xy.reshape(10, 20))
     labels = read_table(tmp_path / "a.csv")
     assert labels.names == labels.files == names
-    assert tuple(row[1] for row in read_rows(tmp_path / "a.csv")[1:]) == names
     assert tuple(unescape_cell(escape_cell(name)) for name in names) == names
-
-
-def test_read_rows(tmp_path):
-    (tmp_path / "a.csv").write_text("Day 1\n\nFile;clip;a_x;a_y\na.png;7;1,5;2\nb.png;8\n")
-    assert read_rows(tmp_path / "a.csv") == [
-        ["file", "clip", "a_x", "a_y"],
-        ["a.png", "7", "1.5", "2"],
-        ["b.png", "8", "", ""],
-    ]
 
 
 def test_totals_and_notes_are_not_images(tmp_path):

@@ -196,7 +196,10 @@ def test_only_hdf5_needs_the_extra(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(
     ("text", "cause"),
-    [("<a>" * 99 + "</a>" * 99, "nesting"), ('<!DOCTYPE a [<!ENTITY b "c">]><a/>', "entities")],
+    [
+        ("<a>" * 99 + "</a>" * 99, "no keypoints"),
+        ('<!DOCTYPE a [<!ENTITY b "c">]><a/>', "entities"),
+    ],
 )
 def test_imglab_limits(text, cause, tmp_path):
     (tmp_path / "a.xml").write_text(text)

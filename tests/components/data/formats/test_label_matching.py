@@ -14,7 +14,7 @@ import sleap_io as sio
 from components.data.formats import deeplabcut
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import make_labels
-from components.data.formats.limits import MAX_KEYPOINTS, MAX_POINTS, MAX_ROWS, LimitError
+from components.data.formats.limits import MAX_KEYPOINTS, MAX_POINTS, LimitError
 from components.data.media.video_writer import write_video
 from components.data.sources.label_matching import RecordingFrames, match_frames
 from components.readers.coco import COCO
@@ -186,20 +186,6 @@ def test_predictions_that_stand_in_for_labels_are_reported(tmp_path):
     frame = sio.LabeledFrame(sio.Video("m.mp4", open_backend=False), 0, [guess])
     sio.save_slp(sio.Labels([frame]), str(tmp_path / "a.slp"))
     assert "predictions are used" in read_labels(tmp_path / "a.slp").notes[0]
-
-
-def test_instances_and_parts_are_counted_before_parsing(tmp_path):
-    with h5py.File(tmp_path / "a.h5", "w") as file:
-        shape = (2, 2, 1, MAX_ROWS // 2 + 1)
-        file.create_dataset("tracks", shape, "f4", chunks=True, fillvalue=1)
-        file["node_names"] = [b"nose"]
-    with pytest.raises(LimitError, match="instances"):
-        read_labels(tmp_path / "a.h5")
-    (tmp_path / "a.xml").write_text(
-        "".join(f"<part name='{k}'/>" for k in range(MAX_KEYPOINTS + 1))
-    )
-    with pytest.raises(LimitError, match="keypoints"):
-        read_labels(tmp_path / "a.xml")
 
 
 @pytest.mark.parametrize(

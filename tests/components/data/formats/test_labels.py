@@ -85,25 +85,6 @@ def test_pts(tmp_path):
         read_pts(tmp_path)
 
 
-@pytest.mark.parametrize("chunk", [1, 3, 1 << 22])
-def test_json_depth_ignores_brackets_in_strings(monkeypatch, chunk):
-    monkeypatch.setattr(limits, "_CHUNK", chunk)
-    data = {'"[[[': "\\", "]]]}": '\\"{{{'}
-    for _ in range(limits.MAX_DEPTH - 1):
-        data = [data]
-    limits.check_json_depth("a.json", json.dumps(data))
-    with pytest.raises(limits.LimitError, match="64 levels of nesting"):
-        limits.check_json_depth("a.json", json.dumps([{"]]": "\\"}, data]))
-
-
-def test_xml_depth_and_entities():
-    limits.check_xml_depth("a.xml", "<a>" * 63 + "<b/>" * 100 + "</a>" * 63)
-    with pytest.raises(limits.LimitError, match="64 levels of nesting"):
-        limits.check_xml_depth("a.xml", "<a>" * 65)
-    with pytest.raises(limits.LimitError, match="defines entities"):
-        limits.check_xml_depth("a.xml", '<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>')
-
-
 @pytest.mark.parametrize(
     ("read", "write"), [(read_table, write_csv), (read_coco, write_coco)], ids=["csv", "coco"]
 )

@@ -8,7 +8,8 @@ import pandas as pd
 import pytest
 from PIL import Image
 
-from components.data.formats.yolo import is_yolo, read_yolo, read_yolo_dataset
+from components.data.formats.detect_format import read_labels
+from components.data.formats.yolo import is_yolo, read_yolo_dataset
 from components.readers.yolo import YOLO
 from tests.support.readers import yolo as roboflow
 
@@ -64,7 +65,7 @@ def test_random_labels_written_by_pandas(tmp_path, dims):
         labels = table.to_csv(sep=" \t"[seed % 2], header=False, index=False)
         config = CONFIG.replace("[2, 3]", f"[3, {dims}]")
         encoding = ("utf-8", "utf-8-sig", "utf-16")[seed % 3]
-        found = read_yolo(dataset(tmp_path, config, labels, encoding))
+        found = read_labels(dataset(tmp_path, config, labels, encoding))
         assert found.files == ("images/train/a.jpg",) * 4
         np.testing.assert_allclose(np.nan_to_num(found.xy), xy, rtol=1e-6)
         np.testing.assert_array_equal(found.visible, flags if dims == 3 else 2 * (flags > 0))
@@ -81,13 +82,13 @@ def test_random_labels_written_by_pandas(tmp_path, dims):
 )
 def test_ways_to_name_the_images(tmp_path, paths):
     (tmp_path / "train.txt").write_text("./images/train/a.jpg\n")
-    found = read_yolo(dataset(tmp_path, paths + "kpt_shape: [2, 3]") / "data.yaml")
+    found = read_labels(dataset(tmp_path, paths + "kpt_shape: [2, 3]") / "data.yaml")
     assert (found.files, found.xy.tolist()) == (("images/train/a.jpg",), [[[10, 10], [30, 20]]])
 
 
 def test_classes_are_matched_by_keypoint_name(tmp_path):
     config = CONFIG + "kpt_names:\n  0: [no, tail]\n  1: [tail, fin]\n"
-    found = read_yolo(dataset(tmp_path, config, f"{LINE}\n1{LINE[1:]}"))
+    found = read_labels(dataset(tmp_path, config, f"{LINE}\n1{LINE[1:]}"))
     assert found.names == ("no", "tail", "fin")
     assert np.nan_to_num(found.xy).tolist() == [
         [[10, 10], [30, 20], [0, 0]],
@@ -100,7 +101,7 @@ def test_exif_rotation_agrees_with_opencv(tmp_path):
     exif = Image.Exif()
     exif[274] = 6
     Image.new("RGB", (40, 20)).save(file, exif=exif)
-    assert read_yolo(tmp_path).sizes.tolist() == [list(cv2.imread(str(file)).shape[1::-1])]
+    assert read_labels(tmp_path).sizes.tolist() == [list(cv2.imread(str(file)).shape[1::-1])]
 
 
 def test_is_yolo(tmp_path):
@@ -121,11 +122,11 @@ def test_is_yolo(tmp_path):
         (CONFIG + "flip_idx: [1, 1]", LINE, "'flip_idx'"),
         (CONFIG + "kpt_names: [a]", LINE, "2 distinct names"),
         (CONFIG + "kpt_names: {1: [a, b]}", LINE, "class 0 has no 'kpt_names'"),
-        (CONFIG + "a: " + "[" * 99, LINE, "64 levels of nesting"),
+        (CONFIG + "a: " + "[" * 5000, LINE, "nested too deeply"),
         (CONFIG + "a: [", LINE, "not valid YAML"),
         ("train: images/train", LINE, "detection dataset"),
     ],
 )
 def test_errors(tmp_path, config, labels, message):
     with pytest.raises(ValueError, match=message):
-        read_yolo(dataset(tmp_path, config, labels) / "data.yaml")
+        read_labels(dataset(tmp_path, config, labels) / "data.yaml")

@@ -2,27 +2,13 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
+from components.data.formats.hdf5 import import_extra
 from registry.type_aliases import Array
-
-
-def import_optional(name: str, purpose: str) -> Any:
-    """Import a library of the extra ``data``.
-
-    Raises:
-        ValueError: it is not installed.
-    """
-    try:
-        return import_module(name)
-    except ImportError as error:
-        raise ValueError(
-            f"reading {purpose} needs {name}. Install it: pip install {name}."
-        ) from error
 
 
 def read_mat(path: str | Path) -> dict[str, Any]:
@@ -38,7 +24,7 @@ def read_mat(path: str | Path) -> dict[str, Any]:
     try:
         return dict(loadmat(path))
     except NotImplementedError:  # version 7.3 is HDF5
-        h5py = import_optional("h5py", "MATLAB files of version 7.3")
+        [h5py] = import_extra("MATLAB files of version 7.3", "h5py")
         with h5py.File(path) as file:
             return {
                 name: _read_hdf5_node(file, file[name]) for name in file if not name.startswith("#")
@@ -68,7 +54,7 @@ def read_cdf(path: str | Path, name: str) -> Array:
     Raises:
         OSError: the file is damaged, or lacks the variable.
     """
-    cdflib = import_optional("cdflib", "CDF files")
+    [cdflib] = import_extra("CDF files", "cdflib")
     try:
         return np.asarray(cdflib.CDF(str(path)).varget(name))
     except FileNotFoundError:
