@@ -14,7 +14,7 @@ from components.data.media.damaged_images import replaces_damaged
 from components.data.media.files import is_image
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
-from components.data.sources.sampled_files import sample_files
+from components.data.sources.native_datasets import sample_files
 from components.data.synthetic.arguments import check_choices
 from registry.data.map_style import MapStyleDataset
 from registry.image_size import ImageSize

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from functools import cached_property, partial
-from itertools import compress
 from pathlib import Path
 from typing import Any, Literal
 
@@ -12,7 +11,6 @@ import numpy as np
 
 from components.data.media.resize import Crop
 from components.data.sources.file_frames import FileFrames
-from components.data.store.masked_backgrounds import MaskedBackgrounds
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from components.data.store.training_masks import TrainingMasks
 from components.data.synthetic.arguments import check_choices
@@ -127,7 +125,7 @@ class Frames(MapStyleDataset):
         for name, numbers in (("fold", fold), ("exclude_fold", exclude_fold)):
             if numbers and not 0 <= numbers[0] < numbers[1]:
                 raise ValueError(f"datasets/frames: {name}={numbers} must be (k, n), 0 <= k < n.")
-        self.image_size, self.pair, self._half = image_size, pair, half
+        self.image_size, self.pair = image_size, pair
         self._annotations = annotations
         self._backgrounds: OrderedDict[int, tuple[Background, Array]] | None = (
             OrderedDict() if scene else None
@@ -153,21 +151,30 @@ class Frames(MapStyleDataset):
             )  # fmt: skip
             for note in self._clips.label_notes or ():
                 warn(with_origin(note, "datasets/frames", "label_note"), stacklevel=2)
-            long_clips = np.flatnonzero(self._clips.lengths >= min_frames)
-            self.skipped_clips: list[str] = []
-            if len(long_clips) < len(self._clips.lengths):
-                is_short = self._clips.lengths < min_frames
-                self.skipped_clips = list(compress(self._clips.names(), is_short))
-                if not len(long_clips):
-                    raise ValueError(
-                        f"datasets/frames: no clip of '{root}' has two frames, which a pair needs. "
-                        "Use pair='same'."
-                    )
-                self._clips.keep(long_clips)
-        else:
-            self._check_files(
-                root, split, annotations, labelled_only, clip_columns, edges, flip_pairs
+            is_short = self._clips.lengths < min_frames
+            if is_short.all():
+                raise ValueError(
+                    f"datasets/frames: no clip of '{root}' has two frames, which a pair needs. "
+                    "Use pair='same'."
+                )
+            self.skipped_clips = [self._clips.name(clip) for clip in np.flatnonzero(is_short)]
+            self._clips.keep(~is_short)
+        elif not Path(root).exists():
+            hint = prepare_hint(root) or (
+                "Set root= to an existing folder of images, folder of clips, or video file."
             )
+            raise FileNotFoundError(f"datasets/frames: no folder '{root}'. {hint}")
+        elif split is not None:
+            raise ValueError(
+                f"datasets/frames: split={split!r} needs a prepared set, which '{root}' is not. "
+                "Make one with `keypoint-zoo prepare`, or leave split out."
+            )
+        elif (labelled_only or clip_columns or edges or flip_pairs) and not annotations:
+            raise ValueError(
+                "datasets/frames: labelled_only, clip_columns, edges and flip_pairs "
+                "need annotations. Set annotations= to a CSV or COCO file."
+            )
+        else:
             file_options["annotations"] = annotations
             self._clips = FileFrames(
                 Path(root), image_size, shortest=min_frames, include=include, exclude=exclude,
@@ -213,30 +220,6 @@ class Frames(MapStyleDataset):
             identity_ids = np.unique(identities, return_inverse=True)[1]
             order = np.argsort(identity_ids, kind="stable")
             self._identity_groups = np.split(order, np.cumsum(np.bincount(identity_ids))[:-1])
-
-    @staticmethod
-    def _check_files(
-        root: str,
-        split: str | tuple[str, ...] | None,
-        annotations: str | None,
-        labelled_only: bool,
-        *annotation_options: Any,
-    ) -> None:
-        if not Path(root).exists():
-            hint = prepare_hint(root) or (
-                "Set root= to an existing folder of images, folder of clips, or video file."
-            )
-            raise FileNotFoundError(f"datasets/frames: no folder '{root}'. {hint}")
-        if split is not None:
-            raise ValueError(
-                f"datasets/frames: split={split!r} needs a prepared set, which '{root}' is not. "
-                "Make one with `keypoint-zoo prepare`, or leave split out."
-            )
-        if (labelled_only or any(annotation_options)) and not annotations:
-            raise ValueError(
-                "datasets/frames: labelled_only, clip_columns, edges and flip_pairs "
-                "need annotations. Set annotations= to a CSV or COCO file."
-            )
 
     def identities(self) -> list[str]:
         """Return the identity of the subject of each clip, or the empty string.
@@ -403,16 +386,11 @@ class Frames(MapStyleDataset):
         clip, t = self._locate_frame(index)
         if self._training_masks is None or clip not in self._training_masks.clips:
             return None
-        return self._training_masks.read(clip, t), self._masked_backgrounds.read(clip, t)
-
-    @cached_property
-    def _masked_backgrounds(self) -> MaskedBackgrounds:
-        assert self._training_masks is not None
-        return MaskedBackgrounds(self._training_masks)
+        return self._training_masks.read(clip, t), self._training_masks.background(clip, t)
 
     def _read_background(self, clip: int, t: int, image: Array) -> Array:
         if self._training_masks is not None and clip in self._training_masks.clips:
-            return self._masked_backgrounds.read(clip, t)
+            return self._training_masks.background(clip, t)
         assert self._backgrounds is not None
         background, windows = lru_get(
             self._backgrounds, clip, self._estimate_background, MAX_CACHED_BACKGROUNDS

@@ -20,7 +20,7 @@ from components.data.formats.skeleton_file import (
     read_skeleton,
 )
 from components.data.poses.naming import KeypointOrder, name_keypoints
-from components.data.poses.placement import Placement, RandomBox
+from components.data.poses.placement import Placement, RandomBox, Units, describe_guess, guess_units
 from components.data.poses.reframing import measure_geometry
 from components.data.poses.selection import normalize_scores, select_poses
 from components.data.poses.sides import (
@@ -31,7 +31,6 @@ from components.data.poses.sides import (
     mirror_poses,
 )
 from components.data.poses.sources import find_pose_files, join_poses, read_pose_files
-from components.data.poses.units import Units, describe_guess, guess_units
 from components.data.store.reader import FrameStore, is_prepared, prepare_hint, read_prepared
 from components.data.synthetic.arguments import check_choices
 from components.datasets.frames import Frames

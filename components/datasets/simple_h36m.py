@@ -11,7 +11,7 @@ import numpy as np
 from components.data.media.damaged_images import replaces_damaged
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
-from components.data.sources.sampled_files import sample_files
+from components.data.sources.native_datasets import sample_files
 from components.data.synthetic.arguments import check_choices
 from registry.conditions import only_with
 from registry.data.map_style import MapStyleDataset

@@ -20,7 +20,6 @@ from components.data.tracking.motion.camera import (
     camera_compensated_blobs,
     camera_motion,
 )
-from components.data.tracking.motion.crop_boxes import track_boxes
 from components.data.tracking.motion.crop_notes import (
     LABELS_HINT,
     MOVING_CAMERA_NOTE,
@@ -43,6 +42,7 @@ from components.data.tracking.motion.subject_tracks import (
     has_several_subjects,
     link_tracks,
     subject_length,
+    track_boxes,
     typical_size,
 )
 from components.data.tracking.motion.windows import boxes_around

@@ -1,1 +1,1 @@
-"""The binary array files in which datasets are distributed: MATLAB, CDF, TFRecord."""
+"""The encodings of TFRecord files and TensorFlow checkpoints."""

@@ -26,7 +26,7 @@ from components.data.media.display_matrix import Orientation
 from components.data.media.images import Pixels
 from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
 from components.data.media.resize import fit_image
-from components.data.media.timestamps import index_to_ms
+from components.data.media.seeking import index_to_ms
 from components.data.media.video_container import (
     count_stated_frames,
     frame_rate,

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import glob
 import os
 import re
-import tempfile
-from collections.abc import Iterator
 from pathlib import Path
-
-import cv2
 
 from components.data.media.tiff import TIFF_SUFFIXES, is_tiff_stack
 
@@ -26,6 +21,10 @@ _VIDEO_SIGNATURE = re.compile(
     rb".{4}(ftyp|moov|mdat)|RIFF.{4}AVI |\x1a\x45\xdf\xa3|\x30\x26\xb2\x75|FLV\x01|OggS.{25}theora"
     rb"|\x06\x0e\x2b\x34|YUV4MPEG2|\0{2,3}\x01[^\0]|(G.{187}){4}|(.{4}G.{187}){4}",
     re.DOTALL,
+)
+# JPEG, PNG, BMP, WebP, PNM, JPEG 2000, AVIF and TIFF
+_IMAGE_SIGNATURE = re.compile(
+    rb"\xff\xd8|\x89PNG|BM|RIFF.{4}WEBP|P[1-7]\s|.{4}(jP  |ftypavif)|II[*+]\0|MM\0[*+]", re.DOTALL
 )
 # The brands of HEIF's still images. AVIF has the general ones too, and OpenCV reads it.
 _HEIF_SIGNATURE = re.compile(rb".{4}ftyp(hei[cxms]|mif1(?!.*avif))", re.DOTALL)
@@ -71,18 +70,6 @@ def is_heif(path: Path) -> bool:
     return path.is_file() and bool(_HEIF_SIGNATURE.match(read_signature(path, 32)))
 
 
-def is_still_image(path: Path) -> bool:
-    """Return whether a file holds a single image, judged by its content."""
-    signature = read_signature(path)
-    is_mjpeg = signature.startswith(b"\xff\xd8") and path.suffix.lower() in (".mjpeg", ".mjpg")
-    if is_mjpeg or signature.startswith(b"GIF8") or is_tiff_stack(path):
-        return False
-    with openable_path(path) as name:
-        if os.name == "nt" and not name.isascii():  # OpenCV's image readers cannot open these
-            return path.suffix.lower() in IMAGE_SUFFIXES
-        return cv2.haveImageReader(name)
-
-
 def read_signature(path: Path, size: int = 16) -> bytes:
     """Return the first bytes of a file, which identify its format."""
     with path.open("rb") as file:
@@ -112,29 +99,11 @@ def check_readable(path: str | os.PathLike[str]) -> Path:
     return path
 
 
-@contextlib.contextmanager
-def openable_path(path: str | os.PathLike[str]) -> Iterator[str]:
-    """Yield a name under which OpenCV can open a file, which need not exist yet.
-
-    It crashes on names that are not UTF-8.
-    """
-    path = Path(path).absolute()
-    try:
-        name = os.fsencode(path).decode("utf-8")
-    except UnicodeDecodeError:
-        with tempfile.TemporaryDirectory() as folder:
-            link = Path(folder, f"link{path.suffix if path.suffix.isascii() else ''}")
-            link.symlink_to(path)
-            yield str(link)
-    else:
-        yield name
-
-
 def is_single_image(path: Path) -> bool:
     """Return whether a path is one image, unlike a folder, a video or a multi-page TIFF."""
     if not path.is_file() or is_video(path):
         return not path.is_dir() and is_image(path)
-    return is_image(path) or is_heif(path) or is_still_image(path)
+    return is_image(path) or is_heif(path) or bool(_IMAGE_SIGNATURE.match(read_signature(path)))
 
 
 def check_exists(path: Path) -> None:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
+import math
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +17,10 @@ import tifffile
 from numpy.typing import NDArray
 from PIL import Image
 
+from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
+from components.data.media.grayscale import expand_gray
 from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
+from components.data.media.resize import fit_image
 
 TIFF_SUFFIXES = (".tif", ".tiff", ".btf")
 TIFF_SIGNATURES = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")  # classic and BigTIFF
@@ -80,16 +86,17 @@ def tiff_size(path: Path) -> tuple[int, int]:
         return int(tiff.pages.first.imagewidth), int(tiff.pages.first.imagelength)
 
 
-class TiffStack:
-    """The frames of a TIFF file, by index; only the requested page is held in memory.
+class TiffDecoder:
+    """Presents a TIFF stack to `VideoReader` as `VideoDecoder` presents a video.
 
-    Attributes:
-        size: (width, height) of the frames.
-        truncated: whether the file ends before its last page.
+    It has no times; for seeking, each page counts as one millisecond. Only the requested page is
+    held in memory.
 
     Raises:
         OSError: the file is damaged, too large, or has several channels or slices per time point.
     """
+
+    fps, has_times, has_failed = 1000.0, False, False
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -101,7 +108,7 @@ class TiffStack:
             pages = self._tiff.pages
             self._contiguous = len(pages) == 1 and _count_contiguous_frames(self._tiff) > 1
             self._pages = self._index_pages()
-            self.truncated = self._has_dangling_page()
+            self.stated_length = len(self._pages) + self._has_dangling_page()  # a lower bound
             metadata = self._tiff.imagej_metadata or {}
         axes = [axis for axis in ("channels", "slices", "frames") if metadata.get(axis, 1) > 1]
         if len(axes) > 1:
@@ -110,20 +117,68 @@ class TiffStack:
                 "a stack of its own."
             )
 
-    def __len__(self) -> int:
-        return len(self._pages)
-
     def __del__(self) -> None:
         for file in (getattr(self, "_tiff", None), self._pillow_image):
             if file is not None:
                 file.close()
+
+    def decode(self, start_ms: float = 0.0) -> Iterator[tuple[float, NDArray[Any]]]:
+        """Yield the number and the pixels of each page, up to the first that is damaged."""
+        with contextlib.suppress(DamagedTiffError):
+            for index in range(math.ceil(start_ms), len(self._pages)):
+                yield index, self._read(index)
+
+    def skip(self, count: int) -> tuple[list[float], Iterator[tuple[float, NDArray[Any]]]]:
+        """Return the numbers of the first `count` pages, and what `decode` yields after them."""
+        return self.list_times(count), self.decode(count)
+
+    def list_times(self, count: int) -> list[float]:
+        """Return the numbers of the first pages, which `decode` gives in place of times."""
+        return list(map(float, range(min(count, len(self._pages)))))
+
+    def decode_numbers(self, numbers: Iterable[int]) -> Iterator[NDArray[Any]]:
+        """Yield the pages with these numbers, except damaged ones."""
+        return (page for number in numbers for _, page in islice(self.decode(number), 1))
+
+    def sample(self, choose: Callable[[int], Sequence[int]]) -> Iterator[NDArray[Any]]:
+        """Yield the pages whose numbers `choose` returns for the stack's length."""
+        return self.decode_numbers(choose(len(self._pages)))
+
+    def estimate_length(self) -> int:
+        """Return the number of pages."""
+        return len(self._pages)
+
+    def measure_fps(self) -> float:
+        """Return `fps`."""
+        return self.fps
+
+    def to_rgb(self, page: NDArray[Any], side: int | None = None) -> NDArray[np.uint8]:
+        """Return a page as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
+        image = expand_gray(page if page.dtype == "uint8" else to_uint8(page, self._white_level))
+        return image if side is None else fit_image(image, side)[0]
+
+    def is_gray_444(self) -> bool:
+        """Return False; that is a format of videos."""
+        return False
+
+    def pixel_aspect_ratio(self) -> float:
+        """Return 1; the pixels are taken to be square."""
+        return 1.0
+
+    def has_missing_frames(self, times_ms: Sequence[float]) -> bool:
+        """Return whether pages were lost, given the times of a full pass."""
+        return len(times_ms) < self.stated_length
+
+    @functools.cached_property
+    def _white_level(self) -> float:
+        return estimate_white_level(self.sample(sample_indices))
 
     def _index_pages(self) -> Sequence[int]:
         pages = self._tiff.pages
         if self._contiguous:
             return range(_count_contiguous_frames(self._tiff))
         indices = range(len(pages))
-        with contextlib.suppress(tifffile.TiffFileError, struct.error):  # `read` reports these
+        with contextlib.suppress(tifffile.TiffFileError, struct.error):  # `_read` reports these
             if any(pages[i].is_reduced for i in (*indices[:_PROBED_PAGES], indices[-1])):
                 return [i for i in indices if not pages[i].is_reduced]
         return indices
@@ -134,7 +189,7 @@ class TiffStack:
         file.seek(self._tiff.pages.next_page_offset)
         return any(file.read(self._tiff.tiff.offsetsize))
 
-    def read(self, index: int) -> NDArray[Any]:
+    def _read(self, index: int) -> NDArray[Any]:
         """Return a frame (H, W) or (H, W, 3) RGB, in the file's data type.
 
         Raises:

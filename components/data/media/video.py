@@ -21,10 +21,8 @@ from components.data.media.files import (
 from components.data.media.grayscale import expand_gray
 from components.data.media.images import Pixels
 from components.data.media.part import END, spread
-from components.data.media.seeking import FrameCursor, checksum
-from components.data.media.tiff import TIFF_SIGNATURES
-from components.data.media.tiff_decoder import TiffDecoder
-from components.data.media.timestamps import clean_timestamps, index_to_ms
+from components.data.media.seeking import FrameCursor, checksum, clean_timestamps, index_to_ms
+from components.data.media.tiff import TIFF_SIGNATURES, TiffDecoder
 from registry.findings import Finding, warn
 
 if TYPE_CHECKING:
@@ -262,7 +260,7 @@ class VideoReader:
         """Yield frames of which one is probably frame `index`, cheapest first, without a full pass.
 
         A seek finds it in most videos, but lands elsewhere if the frame rate varies or is stated
-        wrongly. Next, the packets are counted. The last candidate is decoded from the start, for
+        wrongly. Next, the packets are counted. The last candidate is that of `pick`, for
         an index below `MAX_SCAN_FRAMES`.
         """
         decoder = self._open()
@@ -271,9 +269,7 @@ class VideoReader:
         for frame in chain((frame for _, frame in sought), counted):
             yield expand_gray(self._converter(decoder)(frame))
         if index < MAX_SCAN_FRAMES:
-            if (image := self._make_cursor(MIN_SEEK_FRAMES).read(index)) is None:
-                raise OSError(f"'{self.path}' ends before frame {index}.")
-            yield expand_gray(image)
+            yield from self.pick([index])
 
     def close(self) -> None:
         """Close the file; the next use opens it again."""

@@ -25,12 +25,12 @@ from components.data.media.resize import (
 from components.data.media.skipped_files import MAX_LISTED_FILES, report_skipped
 from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
-from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.find_clips import (
     clips_from_table,
     describe_frames,
     find_clips,
     frame_path,
+    warn_of_unmatched,
 )
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -25,6 +25,7 @@ from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import VideoReader
 from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
+from registry.findings import Finding, warn
 from registry.io.folders import LeftOut
 from registry.raw import RawClip
 
@@ -200,3 +201,29 @@ def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[R
         place = (first, []) if is_video(first) else (first.parent, [first, *others])
         clips.append(Recording(*place, name=name))
     return clips
+
+
+def warn_of_unmatched(
+    include: Sequence[str],
+    exclude: Sequence[str],
+    has_match: Callable[[str], bool],
+    root: object,
+    names: Sequence[str],
+) -> None:
+    """Warn of each pattern that matches no clip of ``root``; ``names`` are those of some clips."""
+    for argument, patterns in (("include", include), ("exclude", exclude)):
+        for pattern in patterns:
+            if not has_match(pattern):
+                message = (
+                    "the pattern {pattern!r} of {argument} matches no clip of '{root}', so it "
+                    "{argument}s nothing. Its clips have names like {names}."
+                )
+                finding = Finding(
+                    "unmatched_pattern",
+                    message,
+                    pattern=pattern,
+                    argument=argument,
+                    root=root,
+                    names=", ".join(names[:5]),
+                )
+                warn(finding, stacklevel=2)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -51,7 +53,7 @@ SPLITS: dict[str, list[dict[str, Any]]] = {  # dataset arguments of each split
     "deepfashion": [{"split": split, "image_size": 128} for split in ("train", "test")],
     "simple_h36m": [{"split": split} for split in ("train", "test")],
 }
-NUM_CHECKED = 200  # items that are read of each split
+NUM_CHECKED = 200  # items of a split; a release has up to a million, often on a network share
 
 
 def is_native_dataset(folder: str | os.PathLike[str]) -> bool:
@@ -118,3 +120,18 @@ def _link_folder(link: Path, target: Path) -> None:
             _winapi.CreateJunction(str(target), str(link))
         else:
             raise
+
+
+def sample_files(path_of: Callable[[int], Path], num_items: int) -> list[Path]:
+    """Return the files of evenly spaced items, by which a change to a dataset is noticed.
+
+    Args:
+        path_of: returns the file of an item. If it raises FileNotFoundError, the item is left out,
+            since reading that item reports it.
+        num_items: the length of the dataset.
+    """
+    files = []
+    for index in evenly_spaced(num_items, NUM_CHECKED):
+        with contextlib.suppress(FileNotFoundError):
+            files.append(path_of(index))
+    return files

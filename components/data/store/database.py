@@ -36,7 +36,6 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.labels import MISSING
-from components.data.media.resize import fit_affine, to_normalized
 from registry.migrations.sets import migrate_about
 from registry.roles import READERS
 from registry.runtime import shell
@@ -159,14 +158,10 @@ def read_about(database: sqlite3.Connection) -> dict[str, Any]:
     return migrate_about({key: json.loads(value) for key, value in rows})
 
 
-def decode_points(points: str | None, window: Any, count: int) -> tuple[Array, Array]:
-    """Return keypoints (J, 2) normalized to a window, and which are annotated (J,)."""
-    if points is None:
-        return np.full((count, 2), np.nan, np.float32), np.zeros(count, bool)
+def parse_points(points: str) -> Array:
+    """Return a frame's keypoints (J, 2) in pixels of the original image; NaN where missing."""
     rows = np.array(json.loads(points), np.float64).reshape(-1, 3)
-    annotated = rows[:, 2] > MISSING
-    xy = to_normalized(rows[:, :2], fit_affine((0, 0), crop=window))
-    return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
+    return np.where(rows[:, 2:] > MISSING, rows[:, :2], np.nan)
 
 
 def lend_missing_tables(database: sqlite3.Connection) -> None:

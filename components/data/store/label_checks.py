@@ -120,10 +120,8 @@ def check_crops(store: FrameStore) -> list[Finding]:
 
 
 def _read_instances(store: FrameStore) -> _Instances:
-    ends = np.cumsum(store.lengths)
-    clips = np.searchsorted(ends, store.labelled, side="right")
     views, poses, windows = [], [], []
-    for view in zip(clips.tolist(), (store.labelled - (ends - store.lengths)[clips]).tolist()):
+    for view in store.locate(store.labelled):
         window = store.window(*view)
         for xy in store.instances(*view):
             views.append(view)

@@ -5,21 +5,23 @@ from __future__ import annotations
 import contextlib
 import os
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from pathlib import Path
+from typing import TypeVar
 
 import cv2
 import numpy as np
 
 from components.data.media.files import IMAGE_SUFFIXES
 from components.data.media.images import read_frame
-from components.data.media.resize import Crop, fit_image
+from components.data.media.resize import Crop
 from components.data.media.video import VideoReader
-from components.data.store.encode import JPEG_OPTIONS
+from components.data.store.encode import JPEG_OPTIONS, cut_window
 from components.data.tracking.motion.background import Background
 from registry.type_aliases import Array
 
+T = TypeVar("T")
 MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more
 # of the foreground; the rims of masked neighbours stay below it, and motion changes 5 % or more
 MAX_CHANGED_FRACTION = 0.01
@@ -38,8 +40,7 @@ def open_video(file: Path, name: str, window: Crop, stored: Array) -> VideoReade
         errors = [np.inf]
         with contextlib.suppress(OSError, ValueError):  # the window may lie outside the frame
             for frame in islice(reader.iter_candidates(int(name)), NUM_CHEAP_CANDIDATES):
-                crop = fit_image(frame, len(stored), crop=window, border=cv2.BORDER_REPLICATE)[0]
-                errors.append(float(_difference(crop, stored).mean()))
+                errors.append(_difference(cut_window(frame, window, len(stored)), stored).mean())
         return min(errors)
 
     reader = VideoReader(file)
@@ -52,13 +53,13 @@ def open_video(file: Path, name: str, window: Crop, stored: Array) -> VideoReade
 def iter_candidates(file: Path, name: str, window: Crop, stored: Array) -> Iterator[Array]:
     """Yield frames (H, W, 3) of a folder or video, of which one is probably that called `name`.
 
-    Raises:
-        OSError, ValueError: the recording is gone, or has no such frame.
+    There are none if the recording is gone, or has no such frame.
     """
-    if (file / name).is_file():
-        yield read_frame(file / name)
-    else:
-        yield from open_video(file, name, window, stored).iter_candidates(int(name))
+    with contextlib.suppress(OSError, ValueError):
+        if (file / name).is_file():
+            yield read_frame(file / name)
+        else:
+            yield from open_video(file, name, window, stored).iter_candidates(int(name))
 
 
 def restore_detail(
@@ -80,7 +81,7 @@ def restore_detail(
     best, min_changed = None, MAX_CHANGED_FRACTION * foreground.sum()
     with contextlib.suppress(OSError, ValueError):
         for frame in candidates:
-            crop = fit_image(frame, side, crop=window, border=cv2.BORDER_REPLICATE)[0]
+            crop = cut_window(frame, window, side)
             changed = _changed(crop, stored)
             num_changed = (changed & foreground).sum()
             if num_changed < min_changed:
@@ -100,7 +101,7 @@ def match_error(frame: Array, window: Crop, stored: Array) -> float:
     Raises:
         ValueError: the window lies outside the frame.
     """
-    crop = fit_image(frame, len(stored), crop=window, border=cv2.BORDER_REPLICATE)[0]
+    crop = cut_window(frame, window, len(stored))
     encoded = cv2.imencode(".jpg", crop[..., ::-1], JPEG_OPTIONS)[1]
     if np.array_equal(np.asarray(cv2.imdecode(encoded, cv2.IMREAD_COLOR))[..., ::-1], stored):
         return 0.0
@@ -120,13 +121,15 @@ def index_images(folder: Path) -> dict[str, list[Path]]:
     return dict(images)
 
 
-def find_image(files: Iterable[Path], window: Crop, stored: Array) -> Path | None:
-    """Return the image file that a stored frame was cut from; None if it is none of them."""
+def find_original(
+    candidates: Iterable[T], read: Callable[[T], Array], window: Crop, stored: Array
+) -> T | None:
+    """Return the file or frame that a stored frame was cut from; None if it is none of them."""
     best, min_error = None, np.inf
-    for file in sorted(files):
+    for candidate in candidates:
         with contextlib.suppress(OSError, ValueError):
-            if (error := match_error(read_frame(file), window, stored)) < min_error:
-                best, min_error = file, error
+            if (error := match_error(read(candidate), window, stored)) < min_error:
+                best, min_error = candidate, error
         if not min_error:
             break
     return best

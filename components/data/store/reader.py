@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import math
 import os
@@ -18,10 +17,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import MISSING, Labels, make_labels
+from components.data.formats.labels import Labels, make_labels
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.media.bit_depth import sample_indices
 from components.data.media.files import is_video
+from components.data.media.images import read_frame
 from components.data.media.resize import (
     DEFAULT_CROP_SCALE,
     Crop,
@@ -31,7 +31,7 @@ from components.data.media.resize import (
 )
 from components.data.media.transparency import find_background
 from components.data.media.video import VideoReader
-from components.data.sources.clip_patterns import warn_of_unmatched
+from components.data.sources.find_clips import warn_of_unmatched
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import RecordingFrames, match_frames, stated_names
@@ -40,8 +40,8 @@ from components.data.store.database import (
     INCOMPLETE_MESSAGE,
     STORE_FILE,
     connect,
-    decode_points,
     is_prepared,
+    parse_points,
     prepare_hint,
     read_about,
 )
@@ -65,6 +65,7 @@ __all__ = ["STORE_FILE", "FrameStore", "is_prepared", "prepare_hint"]
 
 AUTOCROP_READERS = ("video", "deeplabcut")
 INSTANCE_READERS = ("coco", "imglab", "yolo")  # their frames are named <row>_<stem>
+WINDOW = '"left", top, width, height'  # the columns of a frame's crop
 MAX_DETAIL_SIZE = 2048  # pixels per side
 MAX_CACHE_BYTES = 256 * 2**20  # decoded images are cached only if all of them fit
 
@@ -159,8 +160,7 @@ class FrameStore:
     def _iter_poses(self) -> Iterator[Array]:
         """Yield the stored poses (J, 2) of all splits, in pixels, with NaN for missing points."""
         for (points,) in self._query("SELECT points FROM frames WHERE points IS NOT NULL"):
-            rows = np.array(json.loads(points), np.float64).reshape(-1, 3)
-            yield np.where(rows[:, 2:] > MISSING, rows[:, :2], np.nan)
+            yield parse_points(points)
 
     def _has_match(self, pattern: str) -> bool:
         query = "SELECT 1 FROM clips WHERE name GLOB ? LIMIT 1"
@@ -236,12 +236,9 @@ class FrameStore:
     def describe_framing(self) -> Framing:
         """Return `describe_fit`, the finder, the subject, and the background of any originals."""
         record = self.describe_fit()
-        ends = np.cumsum(self.lengths)
-        numbers = np.array(sample_indices(int(ends[-1])))
-        clips = np.searchsorted(ends, numbers, side="right")
-        times = numbers - ends[clips] + self.lengths[clips]
-        files = map(self.source_image, clips.tolist(), times.tolist())
-        recordings = [Path(self.file(clip)) for clip in np.unique(clips).tolist()]
+        views = self.locate(np.array(sample_indices(int(self.lengths.sum()))))
+        files = (self.source_image(*view) for view in views)
+        recordings = [Path(self.file(clip)) for clip in dict(views)]
         videos = [file for file in recordings if file.is_file() and is_video(file)]
         if background := find_background([*filter(None, files), *videos]):
             record["background"] = background
@@ -281,9 +278,31 @@ class FrameStore:
     def _query(self, query: str, values: Sequence[Any] = ()) -> Iterator[tuple[Any, ...]]:
         return self._connect().execute(query, values)
 
+    def _number(self, clip: int, t: int) -> int:
+        return int(self._clips["first"][clip]) + t
+
     def _frame_row(self, columns: str, clip: int, t: int) -> tuple[Any, ...]:
-        number = int(self._clips["first"][clip]) + t
-        return self._cached_row(f"SELECT {columns} FROM frames WHERE number = ?", number)
+        return self._cached_row(
+            f"SELECT {columns} FROM frames WHERE number = ?", self._number(clip, t)
+        )
+
+    def _frame_rows(self, columns: str, clip: int) -> Iterator[tuple[Any, ...]]:
+        query = f"SELECT {columns} FROM frames WHERE number >= ? AND number < ? ORDER BY number"
+        return self._query(query, [self._number(clip, t) for t in (0, int(self.lengths[clip]))])
+
+    def _clip_text(self, column: str, clip: int) -> str:
+        number = int(self._clips["number"][clip])
+        return str(self._cached_row(f"SELECT {column} FROM clips WHERE number = ?", number)[0])
+
+    def _clip_texts(self, column: str) -> list[str]:
+        texts = dict(self._query(f"SELECT number, {column} FROM clips"))
+        return [texts[number] or "" for number in self._clips["number"].tolist()]
+
+    def locate(self, positions: Array) -> list[tuple[int, int]]:
+        """Return the clip and the frame in it of each position among the frames of all clips."""
+        ends = np.cumsum(self.lengths)
+        clips = np.searchsorted(ends, positions, side="right")
+        return list(zip(clips.tolist(), (positions - (ends - self.lengths)[clips]).tolist()))
 
     def _cached_row(self, query: str, number: int) -> tuple[Any, ...]:
         """Return one row; cached for small sets, as a query takes longer than copying a frame."""
@@ -295,25 +314,19 @@ class FrameStore:
 
     def name(self, clip: int) -> str:
         """Return the name of a clip."""
-        number = int(self._clips["number"][clip])
-        return str(self._cached_row("SELECT name FROM clips WHERE number = ?", number)[0])
+        return self._clip_text("name", clip)
 
     def names(self) -> list[str]:
         """Return the names of all clips."""
-        selected = set(self._clips["number"].tolist())
-        rows = self._query("SELECT number, name FROM clips ORDER BY number")
-        return [name for number, name in rows if number in selected]
+        return self._clip_texts("name")
 
     def file(self, clip: int) -> str:
         """Return the path of the recording that a clip was cut from."""
-        number = int(self._clips["number"][clip])
-        return str(next(self._query("SELECT file FROM clips WHERE number = ?", (number,)))[0])
+        return self._clip_text("file", clip)
 
     def identities(self) -> list[str]:
         """Return the identity of each clip's subject; the empty string if that is unknown."""
-        selected = set(self._clips["number"].tolist())
-        rows = self._query("SELECT number, identity FROM clips ORDER BY number")
-        return [identity or "" for number, identity in rows if number in selected]
+        return self._clip_texts("identity")
 
     def frame_name(self, clip: int, t: int) -> str:
         """Return the name of a frame within its clip."""
@@ -331,15 +344,11 @@ class FrameStore:
 
     def frame_names(self, clip: int) -> list[str]:
         """Return `frame_name` for all frames of a clip."""
-        first = int(self._clips["first"][clip])
-        query = "SELECT name FROM frames WHERE number BETWEEN ? AND ? ORDER BY number"
-        return [
-            name for (name,) in self._query(query, (first, first + int(self.lengths[clip]) - 1))
-        ]
+        return [name for (name,) in self._frame_rows("name", clip)]
 
     def image(self, clip: int, t: int) -> Array:
         """Return a frame (H, W, 3), uint8 RGB."""
-        number = int(self._clips["first"][clip]) + t
+        number = self._number(clip, t)
         if number not in self._image_cache:
             image = self._decode(clip, t)
             if self.image_size and image.shape[:2] != as_pair(self.image_size):
@@ -393,7 +402,9 @@ class FrameStore:
             self._image_files[file] = originals.index_images(file)
         if not (files := self._image_files[file].get(match[1])):
             return None
-        return originals.find_image(files, self.window(clip, t), self._decode(clip, t))
+        return originals.find_original(
+            sorted(files), read_frame, self.window(clip, t), self._decode(clip, t)
+        )
 
     def source_frame(self, clip: int, t: int) -> Array | None:
         """Return the whole original frame (H, W, 3), uint8 RGB, to which `window` refers.
@@ -405,14 +416,8 @@ class FrameStore:
         file, name = Path(self.file(clip)), self.frame_name(clip, t)
         if (image := self.source_image(clip, t)) is not None:
             file, name = image.parent, image.name
-        best, min_error = None, np.inf
-        with contextlib.suppress(OSError, ValueError):
-            for frame in originals.iter_candidates(file, name, window, stored):
-                if (error := originals.match_error(frame, window, stored)) < min_error:
-                    best, min_error = frame, error
-                if not min_error:
-                    break
-        return best
+        frames = originals.iter_candidates(file, name, window, stored)
+        return originals.find_original(frames, np.asarray, window, stored)
 
     @cached_property
     def _fits_cache(self) -> bool:
@@ -421,7 +426,7 @@ class FrameStore:
         return 0 < num_bytes <= self._cache_bytes
 
     def _decode(self, clip: int, t: int) -> Array:
-        number = int(self._clips["first"][clip]) + t
+        number = self._number(clip, t)
         [data] = next(self._query("SELECT image FROM frames WHERE number = ?", (number,)))
         image = None if data is None else cv2.imdecode(np.frombuffer(data, np.uint8), 1)
         if image is None:
@@ -434,15 +439,11 @@ class FrameStore:
 
     def window(self, clip: int, t: int) -> Crop:
         """Return (left, top, width, height), in original pixels, of a frame's crop."""
-        left, top, width, height = self._frame_row('"left", top, width, height', clip, t)
-        return left, top, width, height
+        return self._frame_row(WINDOW, clip, t)
 
     def windows(self, clip: int) -> Array:
         """Return `window` for all frames of a clip, (T, 4)."""
-        first = int(self._clips["first"][clip])
-        query = 'SELECT "left", top, width, height FROM frames WHERE number BETWEEN ? AND ?'
-        rows = self._query(f"{query} ORDER BY number", (first, first + int(self.lengths[clip]) - 1))
-        return np.array(list(rows), np.float64)
+        return np.array(list(self._frame_rows(WINDOW, clip)), np.float64)
 
     def scene(self, clip: int) -> Background | None:
         """Return the static background of a clip; None if it has not been estimated."""
@@ -458,6 +459,9 @@ class FrameStore:
         row = self._optional_row("findings", "record", "clip", int(self._clips["number"][clip]))
         return {} if row is None else dict(json.loads(row[0]))
 
+    def _findings(self) -> list[dict[str, Any]]:
+        return list(filter(None, map(self.finding, range(len(self._clips)))))
+
     def subject_mask(self, clip: int, t: int, size: ImageSize | None = None) -> Array | None:
         """Return the finder's mask of a frame, (H, W) float32 from 0 to 1; None without one.
 
@@ -468,7 +472,7 @@ class FrameStore:
 
     def subject_png(self, clip: int, t: int) -> bytes | None:
         """Return `subject_mask` as it is stored."""
-        row = self._optional_row("subjects", "mask", "frame", int(self._clips["first"][clip]) + t)
+        row = self._optional_row("subjects", "mask", "frame", self._number(clip, t))
         return None if row is None else row[0]
 
     def camera_step(self, clip: int, t: int) -> Array | None:
@@ -476,7 +480,7 @@ class FrameStore:
 
         It maps pixels of the original frames. A static camera has none.
         """
-        row = self._optional_row("subjects", "camera", "frame", int(self._clips["first"][clip]) + t)
+        row = self._optional_row("subjects", "camera", "frame", self._number(clip, t))
         return None if row is None or row[0] is None else np.frombuffer(row[0], "<f8").reshape(3, 3)
 
     @property
@@ -484,15 +488,12 @@ class FrameStore:
         """The names of the subject finders that have cropped its clips."""
         if self.crop_scale is None:
             return []
-        findings = filter(None, map(self.finding, range(len(self._clips))))
-        names = sorted({finding["finder"] for finding in findings})
-        return names or [UNNAMED_FINDER]
+        return sorted({finding["finder"] for finding in self._findings()}) or [UNNAMED_FINDER]
 
     @property
     def supervision(self) -> list[str]:
         """The labels, or the models trained on labels, that its masks come from."""
-        findings = map(self.finding, range(len(self._clips)))
-        sources = {finding.get("supervision", "") for finding in findings}
+        sources = {finding.get("supervision", "") for finding in self._findings()}
         sources |= {UNRECORDED_SUPERVISION.get(finder, "") for finder in self.finders}
         return sorted(filter(None, sources))
 
@@ -507,7 +508,7 @@ class FrameStore:
         defaults = {TRACKED_FINDER, STUDENT_FINDER}  # these may have left all clips to another
         if names and chosen and (chosen.get("type") not in defaults or defaults & {*names}):
             return {"finder": dict(chosen)}
-        findings = list(filter(None, map(self.finding, range(len(self._clips)))))
+        findings = self._findings()
         is_static = findings and not any(finding.get("camera_moves") for finding in findings)
         # That crops a static camera's clips alike, and also serves a moving one.
         if len(names) != 1 or (names == [MOTION_FINDER] and is_static):
@@ -516,7 +517,7 @@ class FrameStore:
 
     def _describe_subject(self) -> Framing:
         """Return the ``subject`` of its clips: their classes, and what the user has chosen."""
-        findings = list(filter(None, map(self.finding, range(len(self._clips)))))
+        findings = self._findings()
         subject: dict[str, Any] = {}
         if any("class" in finding for finding in findings):
             subject["classes"] = sorted({finding.get("class", UNKNOWN) for finding in findings})
@@ -563,15 +564,14 @@ class FrameStore:
         They are in [-1, 1] of the frame's window, and NaN where one is missing. An instance without
         any keypoint does not count, and N is 0 in a frame without labels.
         """
+        *window, points = self._frame_row(f"{WINDOW}, points", clip, t)
         if self._labels:
-            labels, rows_by_number = self._labels
-            rows = rows_by_number.get(int(self._clips["first"][clip]) + t)
-            if not rows:
-                return np.empty((0, len(labels.names), 2), np.float32)
-            xy = to_normalized(labels.xy[rows], fit_affine((0, 0), crop=self.window(clip, t)))
+            xy = self._labels[0].xy[self._labels[1].get(self._number(clip, t), [])]
         else:
-            *window, points = self._frame_row('"left", top, width, height, points', clip, t)
-            xy = decode_points(points, tuple(window), len(self.keypoint_names))[0][None]
+            xy = (
+                parse_points(points)[None] if points else np.empty((0, len(self.keypoint_names), 2))
+            )
+        xy = to_normalized(xy, fit_affine((0, 0), crop=tuple(window)))
         instances: Array = xy[np.isfinite(xy).any(axis=(1, 2))]
         return instances
 
@@ -588,9 +588,8 @@ class FrameStore:
                 f"'{self.name(clip)}/{self.frame_name(clip, t)}', and a sample has one. Crop each "
                 "animal with `keypoint-zoo prepare video VIDEO --set annotations=FILE`."
             )
-        if not len(instances):
-            return decode_points(None, None, len(self.keypoint_names))
-        return instances[0], np.isfinite(instances[0, :, 0])
+        xy = instances[0] if len(instances) else np.full(instances.shape[1:], np.nan, np.float32)
+        return xy, np.isfinite(xy[:, 0])
 
     @cached_property
     def labelled(self) -> Array:

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import sqlite3
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
 from components.data.media.frame_iterators import list_images
 from components.data.store.encode import encode_points
-from components.data.store.searches import recall_notes, record_search
 from registry.errors import ConfigError
+from registry.findings import Finding
 from registry.io.provenance import digest_files
 from registry.raw import RawClip
 
@@ -37,15 +40,13 @@ class Comparison:
         has_recordings: whether the clips are the user's own recordings, whose content may change.
     """
 
-    _complete_files: Collection[str] = ()  # recordings that the set had whole before this command
-
     def __init__(self, database: sqlite3.Connection, out: Path, has_recordings: bool) -> None:
         self.database, self.out, self.has_recordings = database, out, has_recordings
         self._names: dict[str, set[str]] = defaultdict(set)  # of the given clips, by their file
         self._changed_points: list[tuple[str | None, int]] = []  # and the number of their frame
         is_complete = "EXISTS (SELECT 1 FROM about WHERE key = 'complete')"
         rows = database.execute(f"SELECT DISTINCT file FROM clips WHERE {is_complete}")
-        self._complete_files = {file for (file,) in rows}
+        self._complete_files = {file for (file,) in rows}  # whole before this command
 
     def iter_new(self, clips: Iterable[RawClip]) -> Iterator[RawClip]:
         """Yield the clips that no earlier run has written or left out.
@@ -54,14 +55,14 @@ class Comparison:
             ConfigError: a clip of the set has the same name, but other frames or crops.
         """
         for clip in clips:
-            if self.has_recordings and clip.file not in self._names:
-                self._check_content(clip)
             if self.has_recordings:
+                if clip.file not in self._names:
+                    self._check_content(clip)
                 self._names[clip.file].add(clip.name)
             query = "SELECT file, first, frames FROM clips WHERE name = ?"
             if row := self.database.execute(query, (clip.name,)).fetchone():
                 self._compare(clip, *row)
-            elif not self._is_skipped(clip.name):
+            elif not self._has("skipped", "name = ?", clip.name):
                 if clip.finding is not None and clip.file in self._complete_files:
                     raise self._error(f"has other crops of '{clip.file}' than are found now")
                 yield clip
@@ -116,10 +117,7 @@ class Comparison:
         stored = self.database.execute(query, (file,)).fetchone()
         if stored == (digest,):
             return
-        if (
-            stored
-            and self.database.execute("SELECT 1 FROM clips WHERE file = ?", (file,)).fetchone()
-        ):
+        if stored and self._has("clips", "file = ?", file):
             raise self._error(f"was prepared before the content of '{file}' changed")
         is_in_transaction = self.database.in_transaction
         if stored:  # it could not be read before, and may have been repaired
@@ -139,7 +137,7 @@ class Comparison:
             f"{query} WHERE number BETWEEN ? AND ?", (first, first + length - 1)
         )
         index_of = {name: t for t, name in enumerate(clip.frames)}
-        if len(clip.frames) > length and not self._has_skipped_frames(clip.name):
+        if len(clip.frames) > length and not self._has("skipped", CLIP_OR_ITS_FRAMES, clip.name):
             raise self._error(f"has fewer frames of '{clip.name}' than there are now")
         for position, (number, name, points, *window) in enumerate(rows.fetchall()):
             is_in_place = position < len(clip.frames) and clip.frames[position] == name
@@ -152,14 +150,9 @@ class Comparison:
                     raise self._error(f"has other labels and another crop for '{clip.name}/{name}'")
                 self._changed_points.append((new_points, number))
 
-    def _is_skipped(self, name: str) -> bool:
-        return bool(
-            self.database.execute("SELECT 1 FROM skipped WHERE name = ?", (name,)).fetchone()
-        )
-
-    def _has_skipped_frames(self, name: str) -> bool:
-        query = f"SELECT 1 FROM skipped WHERE {CLIP_OR_ITS_FRAMES}"
-        return bool(self.database.execute(query, (name,)).fetchone())
+    def _has(self, table: str, condition: str, value: str) -> bool:
+        query = f"SELECT 1 FROM {table} WHERE {condition}"
+        return bool(self.database.execute(query, (value,)).fetchone())
 
     def _error(self, what: str) -> ConfigError:
         return ConfigError(f"'{self.out}' {what}. Choose another --out.")
@@ -170,3 +163,52 @@ def _is_same_crop(box: Iterable[float], window: Iterable[int]) -> bool:
     (corner, size), (stored_corner, stored_size) = np.reshape([*box, *window], (2, 2, 2))
     has_same_center = np.abs(corner + size / 2 - stored_corner - stored_size / 2).max() <= 1.5
     return bool(has_same_center and np.abs(size - stored_size).min() <= 1)
+
+
+def record_search(database: sqlite3.Connection, labels: RawClip, notes: Sequence[str]) -> None:
+    """Mark a recording as finished, within the caller's transaction."""
+    plain = [note.to_dict() if isinstance(note, Finding) else note for note in notes]
+    row = labels.file, _digest(database, labels), json.dumps(plain)
+    database.execute("INSERT OR REPLACE INTO searches VALUES (?, ?, ?)", row)
+
+
+def recall_notes(database: sqlite3.Connection, labels: RawClip) -> list[str] | None:
+    """Return the notes of a recording if it was finished with these labels, and otherwise None."""
+    query = "SELECT state, notes FROM searches JOIN recordings USING (file) WHERE file = ?"
+    row = database.execute(query, (labels.file,)).fetchone()
+    if row is None:
+        return None
+    digest, notes = row
+    if digest is None:  # see `adopt_searches`
+        return [] if _has_points(database, labels) else None
+    if digest != _digest(database, labels):
+        return None
+    return list(map(_restore_note, json.loads(notes)))
+
+
+def _list_points(labels: RawClip) -> list[tuple[str, str]]:
+    rows = ((name, encode_points(labels, t)) for t, name in enumerate(labels.frames))
+    return [(name, points) for name, points in rows if points]
+
+
+def _digest(database: sqlite3.Connection, labels: RawClip) -> str:
+    """Return a digest of what the notes are about: the labels, and the finder's results."""
+    query = "SELECT record FROM clips JOIN findings ON clip = number WHERE file = ? ORDER BY clip"
+    findings = [json.loads(record) for (record,) in database.execute(query, (labels.file,))]
+    content = json.dumps([labels.name, labels.identity, _list_points(labels), findings])
+    return hashlib.sha256(content.encode()).hexdigest()
+
+
+def _has_points(database: sqlite3.Connection, labels: RawClip) -> bool:
+    query = """SELECT f.name, points FROM clips c JOIN frames f
+               ON f.number BETWEEN c.first AND c.first + c.frames - 1
+               WHERE file = ? AND points IS NOT NULL"""
+    return sorted(database.execute(query, (labels.file,))) == sorted(_list_points(labels))
+
+
+def _restore_note(note: str | dict[str, Any]) -> str:
+    if isinstance(note, str):
+        return note
+    # Values that have been through JSON may be formatted otherwise.
+    template = note["message"].replace("{", "{{").replace("}", "}}")
+    return Finding(note["code"], template, note["severity"], **note["values"])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.media.images import read_frame
 from components.data.media.resize import fit_affine, fit_image, to_pixels
+from components.data.store.encode import cut_window
 from components.data.store.reader import FrameStore
 from components.data.tracking.motion.keyframe_choice import FrameId
 from components.data.tracking.students.examples import Example, make_example
@@ -92,19 +93,14 @@ def _read_frames(store: FrameStore, file: Path, places: Sequence[FrameId]) -> It
         if file.is_dir():
             yield from (read_frame(file / name) for name in names)
             return
-        distinct = sorted(set(map(int, names)))
-        frames = zip(distinct, store.open_video(places[0][0]).pick(distinct))
-        number, frame = next(frames)
-        for name in names:
-            if int(name) != number:
-                number, frame = next(frames)
-            yield frame
+        repeats = Counter(map(int, names))
+        for frame, count in zip(store.open_video(places[0][0]).pick(repeats), repeats.values()):
+            yield from [frame] * count
 
 
 def _shows_crop(store: FrameStore, place: FrameId, frame: Array) -> bool:
     try:
-        window = store.window(*place)
-        crop = fit_image(frame, THUMBNAIL_SIZE, crop=window, border=cv2.BORDER_REPLICATE)[0]
+        crop = cut_window(frame, store.window(*place), THUMBNAIL_SIZE)
     except ValueError:  # the window lies outside the frame
         return False
     stored = fit_image(store.image(*place), THUMBNAIL_SIZE)[0]

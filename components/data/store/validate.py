@@ -10,7 +10,8 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.store.database import connect, decode_points, read_about
+from components.data.media.resize import fit_affine, to_normalized
+from components.data.store.database import connect, parse_points, read_about
 from registry.findings import Finding
 from registry.roles import READERS
 from registry.runtime.progress import progress_bar
@@ -76,9 +77,9 @@ def validate_store(root: str | Path) -> ValidationReport:
                     damaged.append(f"frame {number - first} of '{name}'")
                 if text is not None:
                     labelled[split] += 1
-                    xy, annotated = decode_points(text, tuple(window), len(about["names"]))
-                    points += int(annotated.sum())
-                    outside += int((np.abs(xy[annotated]) > 1).any(axis=1).sum())
+                    xy = to_normalized(parse_points(text), fit_affine((0, 0), crop=tuple(window)))
+                    points += int(np.isfinite(xy[:, 0]).sum())
+                    outside += int((np.abs(xy) > 1).any(axis=1).sum())
             progress.update(frames)
     database.close()
     if missing:

@@ -36,8 +36,7 @@ from components.data.store.recordings import (
     search_and_encode,
     search_in_workers,
 )
-from components.data.store.repeat import Comparison
-from components.data.store.searches import record_search
+from components.data.store.repeat import Comparison, record_search
 from components.data.store.subject_tables import read_crops, read_finders
 from components.data.tracking.motion.frame_cache import CachedVideoFrames
 from components.data.tracking.subjects.find import STUDENT_FINDER
@@ -162,7 +161,7 @@ def prepare(
             if not count:
                 detail = f" First: {skipped[0][0]}: {skipped[0][1]}" if skipped else ""
                 raise ValueError(f"nothing of the data could be read.{detail}")
-            if count > num_existing or not _has_key(database, "complete"):
+            if count > num_existing or "complete" not in read_about(database):
                 summary = {"shared": _find_shared_identities(database), "complete": True}
                 if reader.own_recordings:
                     summary = {"pair_range": estimate_pair_range(database), **summary}
@@ -285,13 +284,11 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
         database.execute(f"PRAGMA page_size = {PAGE_BYTES}")
         with database:
             database.execute("BEGIN")
-            for statement in TABLES.strip().split(";\n"):
+            for statement in (*TABLES.strip().split(";\n"), *OPTIONAL_TABLES):
                 database.execute(statement.removesuffix(";"))
             facts = {**about, "release": RELEASE}
             rows = [(key, json.dumps(value)) for key, value in facts.items()]
             database.executemany("INSERT INTO about VALUES (?, ?)", rows)
-            for statement in OPTIONAL_TABLES:
-                database.execute(statement)
         return database
     stored = read_about(database)
     requested = json.loads(json.dumps(about))
@@ -300,13 +297,13 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
         key = differing[0]
         before, now = (each.get("options", {}).get("regions") for each in (stored, requested))
         if before != now:
-            what = "other regions" if before and now else "regions" if before else "no regions"
-            raise ConfigError(
-                f"'{out}' was prepared with {what}. Choose another --out. If you have labelled "
-                "this set, its labels are in its points.csv."
+            difference = (
+                "other regions" if before and now else "regions" if before else "no regions"
             )
-        difference = _describe_difference(key, stored.get(key), requested[key])
-        difference = "mask files that have changed since" if key == "masks" else difference
+        elif key == "masks":
+            difference = "mask files that have changed since"
+        else:
+            difference = _describe_difference(key, stored.get(key), requested[key])
         raise ConfigError(
             f"'{out}' was prepared with {difference}. Choose "
             "another --out. If you have labelled this set, its labels are in its points.csv."
@@ -391,10 +388,6 @@ def _find_shared_identities(database: sqlite3.Connection) -> list[Any]:
                 JOIN {identities} b ON a.identity = b.identity AND a.split < b.split
                 GROUP BY a.split, b.split"""
     return database.execute(query).fetchall()
-
-
-def _has_key(database: sqlite3.Connection, key: str) -> bool:
-    return bool(database.execute("SELECT 1 FROM about WHERE key = ?", (key,)).fetchone())
 
 
 def estimate_pair_range(database: sqlite3.Connection) -> tuple[int, int]:

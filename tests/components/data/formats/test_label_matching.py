@@ -163,7 +163,7 @@ def test_half_points(tmp_path):
         "<image file='a'><box><part name='0' x='1' y='nan'/></box></image>"
     )
     for name in ("a.slp", "a.pts", "a.xml"):
-        with pytest.raises(ValueError, match="only one of x and y"):
+        with pytest.raises(ValueError, match=r"only one of x and y|a point of 'a' is not finite"):
             read_labels(tmp_path / name)
 
 

@@ -14,7 +14,7 @@ from components.data.media import decoder
 from components.data.media.files import is_image, is_video
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size, read_image
-from components.data.media.timestamps import clean_timestamps
+from components.data.media.seeking import clean_timestamps
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.sources.find_clips import find_clips
