@@ -237,6 +237,9 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
     try:
         with open_with_pillow(path) as image:
             width, height = image.size
+            # Pillow would decode a whole PNG to look for EXIF data.
+            if image.format == "PNG" and b"eXIf" not in path.read_bytes():
+                return width, height
             transposed = image.getexif().get(_EXIF_ORIENTATION, 1) >= 5  # 5 to 8 swap the axes
             transposed &= image.format != "TIFF"  # Pillow has swapped these already
     except PILLOW_ERRORS as error:

@@ -55,7 +55,7 @@ class RowBuffer:
         """Move the rows from memory to the spool file, if there is a folder for it."""
         if self._file is not None and self._rows:
             with self._file.open("ab") as spool:
-                pickle.dump(self._rows, spool)
+                spool.writelines(map(pickle.dumps, self._rows))
             self._num_spooled += len(self._rows)
             self._rows = []
 
@@ -64,7 +64,7 @@ class RowBuffer:
         if self._file is not None and self._num_spooled:
             with self._file.open("rb") as spool:
                 while spool.peek():
-                    yield from pickle.load(spool)
+                    yield pickle.load(spool)
             self._file.unlink()
         yield from self._rows
 

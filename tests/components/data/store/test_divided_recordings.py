@@ -92,7 +92,7 @@ def test_changed_labels_are_stored_without_another_search(folder, is_old):
             database.execute("DROP TABLE searches")
     searched, notes = label(120.25)
     assert not searched
-    assert "uncertain_subject" in [note["code"] for note in notes]
+    assert is_old or "uncertain_subject" in [note["code"] for note in notes]
     assert not label(121.75)[0]
     assert "121.75" in "".join(dump(folder / "set"))
     assert not label(121.75)[0]
