@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 import numpy as np
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels
 from components.data.formats.regions import (
-    Region,
     Regions,
     RegionsContent,
     parse_regions,
@@ -36,6 +34,7 @@ from components.data.sources.find_clips import (
     make_names_unique,
     name_frames,
 )
+from components.data.sources.found_subjects import Search, assign_rows, subject_fields
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
@@ -60,20 +59,10 @@ from registry.io.folders import LeftOut
 from registry.protocols import SubjectFinder
 from registry.raw import About, RawClip
 from registry.roles import DETECTORS, READERS
-from registry.subjects import Camera, Subjects, SubjectTrack
+from registry.subjects import Subjects, SubjectTrack
 from registry.type_aliases import Array
 
 DIGEST_LENGTH = 16
-
-
-class _Search(NamedTuple):
-    """What has been found in a recording, or in one of its regions."""
-
-    subjects: Subjects
-    num_frames: int
-    region: Region | None = None
-    camera: Camera = Camera()
-    camera_steps: Array | None = None
 
 
 @READERS.register_module("readers/video")
@@ -296,7 +285,7 @@ class Video(Recordings):
             clip.reader.skip_color_if_gray()
         searches = self._search(clip, read)
         num_frames = searches[0].num_frames
-        subjects: list[tuple[int, _Search, SubjectTrack | None]] = [
+        subjects: list[tuple[int, Search, SubjectTrack | None]] = [
             (number, search, track)
             for search in searches
             for number, track in enumerate(search.subjects.tracks, 1)
@@ -311,7 +300,8 @@ class Video(Recordings):
                 f"later frames, such as {min(late_frames)}, are left out. Frames count from 0."
             )
         rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
-        assigned, remaining = self._assign(rows, [subject[1:] for subject in subjects])
+        xy = np.empty(0) if self.labels is None else self.labels.xy
+        assigned, remaining = assign_rows(xy, rows, [subject[1:] for subject in subjects])
         for (number, search, track), own_rows in zip(subjects, assigned):
             # if nothing was readable, the first frame's error becomes the reason for skipping
             frames = track.frames if track else range(max(num_frames, 1))
@@ -324,15 +314,15 @@ class Video(Recordings):
                 images=images,
                 split=self.split,
                 **_source_fields(clip, frames),
-                **_subject_fields(search, track, frames, clip.num_unreadable or len(errors)),
+                **subject_fields(search, track, frames, clip.num_unreadable or len(errors)),
                 **self._keypoint_fields(own_rows, frames),
             )
-        yield from self._instance_clips(clip, remaining, cache)
+        yield from self._instance_clips(clip, xy, remaining, cache)
 
-    def _search(self, clip: Recording, read: Callable[[], Iterator[Any]]) -> list[_Search]:
+    def _search(self, clip: Recording, read: Callable[[], Iterator[Any]]) -> list[Search]:
         """Return the subjects of each region, or of the whole frame, and note what is unusual."""
         if not self.autocrop:
-            return [_Search(Subjects(), sum(1 for _ in read()))]
+            return [Search(Subjects(), sum(1 for _ in read()))]
         fps = _get_fps(clip)
         file = str(clip.path.absolute())
         earlier = self.earlier_finders.get(file)
@@ -341,7 +331,7 @@ class Video(Recordings):
         default = MOTION_FINDER if self.regions else earlier or self.default_finder
         finder = self._finder or self._get_default_finder(default)
         searches = [
-            _Search(*find_in_region(finder, read, fps, self.crop_scale, region), region)
+            Search(*find_in_region(finder, read, fps, self.crop_scale, region), region)
             for region in (self.regions.regions if self.regions else ())
         ]
         if not searches:
@@ -353,7 +343,7 @@ class Video(Recordings):
                 # These take longer than a student, and a background can do without them.
                 has_steps = camera.moves and subjects.finder != STUDENT_FINDER
                 steps = footage.camera_steps if has_steps else None
-            searches = [_Search(subjects, footage.num_frames, None, camera, steps)]
+            searches = [Search(subjects, footage.num_frames, None, camera, steps)]
         for search in searches:
             name = f"{clip.name}/{search.region.name}" if search.region else clip.name
             self.notes += [
@@ -372,52 +362,8 @@ class Video(Recordings):
             self._default_finders[name] = DETECTORS.build({"type": name})
         return self._default_finders[name]
 
-    def _get_xy(self, rows: Sequence[int]) -> Any:
-        """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
-        assert self.labels is not None
-        return self.labels.xy[list(rows)]
-
-    def _assign(
-        self, rows: dict[int, list[int]], subjects: Sequence[tuple[_Search, SubjectTrack | None]]
-    ) -> tuple[list[dict[int, int]], list[tuple[int, int]]]:
-        """Return the row of each frame for each crop, and the (frame, row) that no crop shows."""
-        assigned: list[dict[int, int]] = [{} for _ in subjects]
-        has_whole_frames = any(track is None for _, track in subjects)
-        remaining = []
-        several_instances = any(len(candidates) > 1 for candidates in rows.values())
-        for frame, candidates in sorted(rows.items()):
-            points = {
-                r: xy
-                for r, xy in zip(candidates, self._get_xy(candidates))
-                if np.isfinite(xy).any()
-            }
-            boxes = {
-                crop_index: track.crops[frame - track.start]
-                for crop_index, (_, track) in enumerate(subjects)
-                if track and track.crops is not None and frame in track.frames
-            }
-            pairs = [(0.0, 0, row) for row in points] if has_whole_frames else []
-            for crop_index, box in boxes.items():
-                search = subjects[crop_index][0]
-                # among things that stand still, a finder may choose another than the labelled one
-                is_only_animal = len(boxes) == 1 and not several_instances
-                is_only_animal &= search.subjects.finder == MOTION_FINDER
-                for row, xy in points.items():
-                    region = search.region
-                    if region is not None and not region.contains(np.nanmedian(xy, axis=0)):
-                        continue
-                    offsets = np.abs(xy - box[:2] - box[2:] / 2) / (box[2:] / 2)
-                    if is_only_animal or np.nanmax(offsets) <= 1:
-                        pairs.append((float(np.nanmean(offsets)), crop_index, row))
-            for _, crop_index, row in sorted(pairs):
-                if row in points and frame not in assigned[crop_index]:
-                    assigned[crop_index][frame] = row
-                    del points[row]
-            remaining += [(frame, row) for row in points]
-        return assigned, remaining
-
     def _instance_clips(
-        self, clip: Recording, instances: list[tuple[int, int]], cache: FrameCache
+        self, clip: Recording, xy: Array, instances: list[tuple[int, int]], cache: FrameCache
     ) -> Iterator[RawClip]:
         """Yield ``<recording>/instances/<individual>``, cropped around their own keypoints."""
         groups: dict[str, dict[int, int]] = defaultdict(dict)
@@ -438,12 +384,12 @@ class Video(Recordings):
             )
         for name, rows in groups.items():
             frames = list(rows)
-            xy = self._get_xy(list(rows.values()))
+            points = xy[list(rows.values())]
             yield RecordedClip(
                 name=f"{clip.name}{INSTANCE_CLIPS}{name}",
                 images=_make_image_source(clip, frames, cache),
                 split=self.split,
-                boxes=instance_boxes(xy, self.crop_scale) if self.autocrop else None,
+                boxes=instance_boxes(points, self.crop_scale) if self.autocrop else None,
                 **_source_fields(clip, frames),
                 **self._keypoint_fields(rows, frames),
             )
@@ -491,11 +437,11 @@ class Video(Recordings):
 
 def _recall_search(
     clip: Recording, crops: Sequence[tuple[str, Array]], finder: str, num_frames: int
-) -> _Search:
+) -> Search:
     """Return the stored crops as a search, which networks need not repeat exactly."""
     names = _source_fields(clip, range(num_frames))["frames"]
     tracks = [SubjectTrack(start=names.index(name), boxes=own, crops=own) for name, own in crops]
-    return _Search(Subjects(tracks=tracks, finder=finder), num_frames)
+    return Search(Subjects(tracks=tracks, finder=finder), num_frames)
 
 
 def _digest_search(clip: Recording, footage: Footage) -> str:
@@ -532,54 +478,6 @@ def _make_image_source(clip: Recording, frames: Sequence[int], cache: FrameCache
     if clip.reader is not None:
         return CachedVideoFrames(cache, clip.reader, frames)
     return partial(iter_images, frames, clip.read)
-
-
-def _subject_fields(
-    search: _Search, track: SubjectTrack | None, frames: range, num_unreadable: int
-) -> dict[str, Any]:
-    """Return what a `RecordedClip` holds of its finder's result."""
-    subjects, steps = search.subjects, search.camera_steps
-    finding: dict[str, Any] = {
-        "finder": subjects.finder,
-        "camera_moves": search.camera.moves,
-        "photographs": search.camera.takes_photographs,
-        "rough_masks": subjects.has_rough_masks or not (track and any(track.masks)),
-        "doubt": subjects.doubt,
-    }
-    if track and not finding["rough_masks"] and not all(track.masks):
-        finding["sparse_masks"] = _has_sparse_masks(subjects, track)
-    if track is None and not subjects.fills_image:
-        finding["no_subject"] = True
-    if num_unreadable:
-        finding["unreadable"] = num_unreadable
-    if subjects.supervision:
-        finding["supervision"] = subjects.supervision
-    if track and track.subject:
-        finding["subject"] = track.subject
-    if track and track.candidate:
-        finding |= {"class": track.label, "candidate": track.candidate.number}
-    if track and track.unsure:
-        finding["unsure"] = [[each.start, each.stop] for each in track.unsure]
-    if subjects.choice:
-        finding["choice"] = subjects.choice
-    shot = bisect_right(search.camera.cuts, frames.start)
-    rivals = [c for c in subjects.candidates if bisect_right(search.camera.cuts, c.frame) == shot]
-    if len(rivals) > 1:
-        finding["candidates"] = [candidate._asdict() for candidate in rivals]
-    return {
-        "boxes": track.crops if track else None,
-        "subject_masks": track.masks if track else (),
-        "scene": subjects.scene,
-        "camera_steps": None if steps is None else steps[frames.start : frames.stop],
-        "finding": finding if subjects.finder else None,
-    }
-
-
-def _has_sparse_masks(subjects: Subjects, track: SubjectTrack) -> bool:
-    """Return whether a frame may lack a mask although the finder has not lost the subject there."""
-    lacks_files = any(getattr(note, "code", "") == "missing_masks" for note in subjects.notes)
-    has_box = np.asarray(np.isfinite(track.boxes).all(axis=1))
-    return lacks_files or any(seen and not mask for seen, mask in zip(has_box, track.masks))
 
 
 def _iter_erased(erase: Callable[[Any], Iterator[Any]], images: Any) -> Iterator[Any]:
