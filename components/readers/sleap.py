@@ -19,6 +19,7 @@ from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_k
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.sources.instance_crops import instance_boxes
 from components.data.sources.label_corrections import correct_labels
+from components.data.sources.label_matching import check_labelled_size
 from components.data.sources.moved_files import locate_files, path_parts
 from registry.raw import About, RawClip
 from registry.roles import READERS
@@ -108,8 +109,8 @@ class SLEAP:
                 )
             if file not in ((raw.parent / name).absolute(), Path(name).absolute()):
                 self.notes.append(f"'{file}' is used for '{name or raw}'.")
-            if source.size and file.suffix.lower() not in STACK_SUFFIXES:
-                _check_size(file, source)
+            if file.suffix.lower() not in STACK_SUFFIXES:
+                check_labelled_size(source, file, "Point to the original with --set videos=PATH.")
             files[index] = file.parent if source.is_folder and not source.container else file
         return files
 
@@ -183,13 +184,3 @@ def _source_names(sources: Sequence[Source]) -> list[str]:
         ]
     counts = Counter(names)
     return [f"{name}_{index}" if counts[name] > 1 else name for index, name in enumerate(names)]
-
-
-def _check_size(file: Path, source: Source) -> None:
-    frame = next(iter_video_frames(file, [0]))
-    # a frame that cannot be decoded is reported with its clip
-    if not isinstance(frame, Exception) and (size := frame.shape[1::-1]) != source.size:
-        raise ValueError(
-            f"readers/sleap: '{file}' has frames of {size} pixels, but '{source.path}' was "
-            f"labelled at {source.size}. Point to the original with --set videos=PATH."
-        )

@@ -7,7 +7,11 @@ from functools import partial
 from pathlib import Path
 
 from components.data.media.files import is_video, natural_sort_key
-from components.data.sources.train_test_videos import LAYOUT, find_split_videos, iter_clip_frames
+from components.data.sources.train_test_videos import (
+    LAYOUT,
+    SplitVideoReader,
+    iter_clip_frames,
+)
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -16,7 +20,7 @@ SPLIT_LISTS = {"train": "train_vox1.txt", "test": "test_vox1.txt"}
 
 
 @READERS.register_module("readers/vox")
-class Vox:
+class Vox(SplitVideoReader):
     """One clip per video, called <person>#<video>#<start>#<end>; pairs are drawn by person.
 
     Args:
@@ -38,8 +42,6 @@ class Vox:
         size="about 300 GB as 256-pixel images",
         layout=f"{LAYOUT}; or {FRAMES_DIR} and the lists train_vox1.txt and test_vox1.txt",
     )
-    keypoint_names = edges = flip_pairs = ()
-    image_size = 256
 
     def __init__(self, *, raw: str) -> None:
         self.frames = Path(raw, FRAMES_DIR)
@@ -49,7 +51,7 @@ class Vox:
                 lines = path.read_text(encoding="utf-8").split()
                 self.test_persons |= {Path(line).parts[0] for line in lines}
         else:
-            self.videos = find_split_videos(raw, self.about)
+            super().__init__(raw=raw)
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/id10001#7w0IBEWc9Qw#000993#001143`` ..., or ``<Name>/<video>/<track>``."""

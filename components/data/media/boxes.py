@@ -31,11 +31,3 @@ def squares_around(xy: Array, scale: float) -> Array:
     high = np.where(np.isfinite(xy), xy, -np.inf).max(axis=1)
     low, high = (np.where(has_keypoints[:, None], corner, 0) for corner in (low, high))
     return to_squares(np.hstack((low, high - low)), scale)
-
-
-def equalize_sizes(squares: Array) -> Array:
-    """Return squares (T, 4) of one size with the same centers; empty ones stay empty."""
-    side = np.percentile(squares[squares[:, 2] > 0, 2], 90) if squares[:, 2].any() else 0.0
-    centers = squares[:, :2] + squares[:, 2:] / 2
-    sides = np.where(squares[:, 2:] > 0, side, 0.0)
-    return np.hstack((centers - sides / 2, sides))

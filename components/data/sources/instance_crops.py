@@ -16,7 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.labels import Labels
-from components.data.media.boxes import equalize_sizes, squares_around
+from components.data.media.boxes import squares_around
 from components.data.media.files import is_image
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size
@@ -36,7 +36,8 @@ def instance_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
 
     Shapes: xy (T, J, 2), NaN where missing -> (T, 4) left, top, width, height.
     """
-    side = equalize_sizes(squares_around(xy, scale))[:, 2].max() or POINT_BOX
+    sides = squares_around(xy, scale)[:, 2]
+    side = np.percentile(sides[sides > 0], 90) if sides.any() else POINT_BOX
     centres = (np.nanmin(xy, axis=1) + np.nanmax(xy, axis=1)) / 2
     return np.hstack((centres - side / 2, np.full(centres.shape, side)))
 

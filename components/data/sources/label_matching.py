@@ -483,10 +483,14 @@ def _check_video(source: Source, video: Path, base: Path) -> None:
             f"the labels are those of '{original}', and '{video}' is another file of that name. "
             "Pass the labelled video, or move it away if yours replaces it"
         )
-    if source.size:
-        frame = next(iter_video_frames(video, [0]))
-        if not isinstance(frame, Exception) and (size := frame.shape[1::-1]) != source.size:
-            raise ValueError(
-                f"'{source.path}' was labelled at {source.size} pixels, but '{video}' has frames "
-                f"of {size}. Pass the original"
-            )
+    check_labelled_size(source, video, "Pass the original")
+
+
+def check_labelled_size(source: Source, video: Path, advice: str) -> None:
+    """Raise ValueError if a video has another size than `source` states; damage is not reported."""
+    frame = next(iter_video_frames(video, [0])) if source.size else None
+    if isinstance(frame, np.ndarray) and (size := frame.shape[1::-1]) != source.size:
+        raise ValueError(
+            f"'{source.path}' was labelled at {source.size} pixels, but '{video}' has frames of "
+            f"{size}. {advice}"
+        )
