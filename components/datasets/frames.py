@@ -157,7 +157,7 @@ class Frames(MapStyleDataset):
                     f"datasets/frames: no clip of '{root}' has two frames, which a pair needs. "
                     "Use pair='same'."
                 )
-            self.skipped_clips = [self._clips.name(clip) for clip in np.flatnonzero(is_short)]
+            self.skipped_clips = list(map(self._clips.name, np.flatnonzero(is_short).tolist()))
             self._clips.keep(~is_short)
         elif not Path(root).exists():
             hint = prepare_hint(root) or (

@@ -96,8 +96,8 @@ def read_pose_files(
             if (usual := max(shares, key=shares.__getitem__)) != axis and shares[usual] > 0.5:
                 tilted[f"{axis} is taken for up, but the body is upright along {usual}"] += [file]
         keys = [simplify(name) for name in capture.names]
-        for name in [capture.names[c] for c in columns.values() if keys.count(keys[c]) > 1][:1]:
-            doubts[f"several joints are called like {name}, which is used"].append(file)
+        for twin in [capture.names[c] for c in columns.values() if keys.count(keys[c]) > 1][:1]:
+            doubts[f"several joints are called like {twin}, which is used"].append(file)
         poses.append(retarget(skeleton, turn_upright(positions, axis)))
     for joint, name in unused.items():
         raise ConfigError(
