@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import pickle
 import uuid
 import zlib
 from collections.abc import Iterable, Iterator
@@ -19,6 +18,7 @@ from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import Crop, fit_image, source_window
 from components.data.sources.find_clips import RecordedClip
+from components.data.store.database import open_database
 from components.data.store.subject_tables import encode_subject
 from components.data.tracking.motion.frame_cache import CachedVideoFrames
 from registry.raw import RawClip
@@ -38,7 +38,7 @@ class RowBuffer:
     """
 
     def __init__(self, spool_dir: Path | None) -> None:
-        self._file = None if spool_dir is None else spool_dir / uuid.uuid4().hex
+        self._file = None if spool_dir is None else spool_dir / f"{uuid.uuid4().hex}.sqlite"
         self._rows: list[Row] = []
         self._num_spooled = 0
 
@@ -53,18 +53,24 @@ class RowBuffer:
 
     def flush(self) -> None:
         """Move the rows from memory to the spool file, if there is a folder for it."""
-        if self._file is not None and self._rows:
-            with self._file.open("ab") as spool:
-                spool.writelines(map(pickle.dumps, self._rows))
-            self._num_spooled += len(self._rows)
-            self._rows = []
+        if self._file is None or not self._rows:
+            return
+        with contextlib.closing(open_database(self._file, lock=False)) as spool:
+            spool.execute("PRAGMA journal_mode = OFF")  # the file is discarded after a crash
+            spool.execute("PRAGMA synchronous = OFF")
+            with spool:
+                columns = [f"c{index}" for index in range(len(self._rows[0]))]
+                spool.execute(f"CREATE TABLE IF NOT EXISTS spool ({', '.join(columns)})")
+                placeholders = ", ".join("?" * len(columns))
+                spool.executemany(f"INSERT INTO spool VALUES ({placeholders})", self._rows)
+        self._num_spooled += len(self._rows)
+        self._rows = []
 
     def drain(self) -> Iterator[Row]:
         """Yield all rows in order, once, and delete the spool file."""
         if self._file is not None and self._num_spooled:
-            with self._file.open("rb") as spool:
-                while spool.peek():
-                    yield pickle.load(spool)
+            with contextlib.closing(open_database(self._file, lock=False)) as spool:
+                yield from spool.execute("SELECT * FROM spool ORDER BY rowid")
             self._file.unlink()
         yield from self._rows
 
