@@ -24,6 +24,7 @@ from components.data.tracking.subjects.shot_search import ShotSearch
 from components.data.tracking.subjects.survey import Survey
 from components.data.tracking.subjects.tracks import (
     describe_brief,
+    describe_pieces,
     describe_tracks,
     jumps_often,
     link_masks,
@@ -165,6 +166,9 @@ def _to_subjects(search: ShotSearch, keyframes: Sequence[Keyframe], footage: Foo
         *describe_brief(search.masks, tracks),
         *describe_tracks(tracks, footage),
     ]
+    # the detector's box is around one subject, but that of the cues may be around a group
+    if any(track.label == UNKNOWN and track.candidate in search.candidates for track in tracks):
+        notes += describe_pieces(tracks)
     return Subjects(
         tracks=[with_whole_crops(track, footage) for track in tracks],
         notes=notes,

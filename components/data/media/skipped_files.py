@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
@@ -38,7 +39,7 @@ def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) ->
         if is_own_result(path):
             others.append(path)
         elif path.is_dir():
-            subfolders.append(path)
+            subfolders += [path] * _has_files(path)
         else:
             (videos if expected == MEDIA and is_video(path) else others).append(path)
     notes = [
@@ -77,6 +78,17 @@ def _iter_unused(folder: Path, used: set[Path], used_folders: set[Path]) -> Iter
             yield from _iter_unused(path, used, used_folders)
         else:
             yield path
+
+
+def _has_files(folder: Path) -> bool:
+    """Return whether a folder holds anything but folders and hidden files, or cannot be read."""
+    errors: list[OSError] = []
+    for parent, subfolders, files in os.walk(folder, onerror=errors.append):
+        subfolders[:] = [name for name in subfolders if not name.startswith(".")]
+        has_links = any(Path(parent, name).is_symlink() for name in subfolders)
+        if has_links or any(not name.startswith(".") for name in files):
+            return True
+    return bool(errors)
 
 
 def _list(paths: Sequence[Path], kind: str) -> str:

@@ -33,6 +33,7 @@ MIN_CONTRAST = 15  # grey levels between the subject and the background
 MIN_HITS = 0.7  # share of the points on the subject, for a way to read them to be right
 MIN_GAIN = 0.35  # over that share as they stand, and with the frames mixed up
 MARGIN = 0.1  # in sides of the frame; people guess points that are just outside
+MAX_COPY_DISTANCE = 0.05  # in sizes of an instance
 
 
 class _Fault(NamedTuple):
@@ -78,8 +79,9 @@ class _Instances:
 def check_labels(store: FrameStore) -> list[Finding]:
     """Return what was corrected in the labels of a set, and what is wrong or doubtful.
 
-    Each recording is checked for a wrong scale or orientation; the set for copies of a frame and
-    points outside the crops. The store must have all clips of its set.
+    Each recording is checked for a wrong scale or orientation, stand-ins for hidden points and
+    instances that are labelled twice; the set for copies of a frame and points outside the crops.
+    The store must have all clips of its set.
     """
     if store.label_notes is None and store.about.get("reader") not in LABEL_READERS:
         return []
@@ -91,8 +93,10 @@ def check_labels(store: FrameStore) -> list[Finding]:
     found: dict[_Fault, list[int]] = defaultdict(list)  # one finding for all its recordings
     usable: list[int] = []
     for rows in recordings.values():
-        faults = list(_check_geometry(instances[rows]))
+        recording = instances[rows]
+        faults = list(_check_geometry(recording))
         if not any(fault.severity == "error" for fault, _ in faults):  # the rest would follow
+            faults += [*_find_stand_ins(recording), *_find_double_instances(recording)]
             usable += rows
         for fault, where in faults:
             found[fault] += np.array(rows)[where].tolist()
@@ -123,10 +127,10 @@ def _read_instances(store: FrameStore) -> _Instances:
             views.append(view)
             windows.append(window)
             poses.append(to_pixels(xy, fit_affine((0, 0), crop=window)))
-    # Rounding undoes the detour through normalized coordinates.
+    # Rounding undoes the detour through normalized coordinates, so that equal labels are equal.
     points = np.array(poses, np.float64).reshape(len(poses), len(store.keypoint_names), 2).round(2)
     return _Instances(
-        store, np.array(views, int).reshape(-1, 2), points, np.reshape(windows, (-1, 4))
+        store, np.array(views, int).reshape(-1, 2), points + 0.0, np.reshape(windows, (-1, 4))
     )
 
 
@@ -295,6 +299,63 @@ def _explain_misses(
     cause, xy = next(reading for reading in readings if hits(reading[1]) >= best - 0.05)
     is_explained = hits(xy) >= max(MIN_HITS, given + MIN_GAIN, chance(xy) + MIN_GAIN)
     return cause if is_explained else None, False
+
+
+def _find_stand_ins(labels: _Instances) -> Iterator[tuple[_Fault, Array]]:
+    """Yield the places to which keypoints jump, away from the rest of the animal."""
+    xy, placed = labels.xy, labels.placed
+    places, counts = np.unique(xy[placed], axis=0, return_counts=True)
+    is_usual = (places[:, 0] == places[:, 1]) & np.isin(places[:, 0], (0, -1))
+    repeated = np.flatnonzero((counts > 1) | is_usual)
+    # Whole pixels coincide often in a large set, but never as often as a stand-in.
+    for index in repeated[np.argsort(-counts[repeated] - len(xy) * is_usual[repeated])][:20]:
+        here = (xy == places[index]).all(axis=-1)
+        if is_usual[index] or _is_detached(xy, here):
+            names = ", ".join(np.array(labels.store.keypoint_names)[here.any(axis=0)])
+            x, y = places[index]
+            cause = f"{x:g}, {y:g} is the place of {names}"
+            message = (
+                "{cause} in {frames}. If it stands for a hidden point, leave the point empty, or "
+                "it is learned there."
+            )
+            yield _Fault("stand_in", message, cause=cause), here.any(axis=1)
+
+
+def _is_detached(xy: Array, here: Array) -> bool:
+    """Return whether the labels `here` (N, J) are far from where their instances would put them."""
+    others = np.ma.masked_invalid(np.where(here[..., None], np.nan, xy))
+    size = np.ma.median(np.ma.hypot(*(others.max(axis=1) - others.min(axis=1)).T))
+    is_far = []
+    for j in np.flatnonzero(here.any(axis=0)):
+        # A point of the apparatus has no other place, or only ones nearby.
+        if not np.ma.filled(np.ma.hypot(*(others[:, j] - xy[here][0]).T) > size / 2, False).any():
+            continue
+        rest = others[:, np.arange(xy.shape[1]) != j]  # np.delete would drop the mask
+        gaps = np.ma.hypot(*(rest - np.ma.masked_invalid(xy[:, [j]])).T)
+        if gaps.count():
+            nearest = gaps.min(axis=0)
+            limit = np.ma.maximum(3 * np.ma.median(nearest[~here[:, j]]), size / 2)
+            is_far += np.ma.filled(nearest[here[:, j]] > limit, False).tolist()
+    return len(is_far) > 1 and bool(np.mean(is_far) > 0.5)
+
+
+def _find_double_instances(labels: _Instances) -> Iterator[tuple[_Fault, Array]]:
+    """Yield the frames in which two instances have nearly the same points."""
+    is_double = np.zeros(len(labels.xy), bool)
+    for rows in labels.by_frame():
+        if len(rows) == 1:
+            continue
+        xy = labels.xy[rows]
+        sizes = np.hypot(*(np.nanmax(xy, axis=1) - np.nanmin(xy, axis=1)).T)
+        centers = np.nanmean(xy, axis=1)
+        near = np.linalg.norm(centers[:, None] - centers, axis=-1) <= sizes
+        for a, b in np.argwhere(np.triu(near, 1)).tolist():
+            distances = np.hypot(*(xy[a] - xy[b]).T)
+            if (shared := np.isfinite(distances)).sum() >= min(2, len(shared)):
+                is_double[rows[a]] |= distances[shared].mean() <= MAX_COPY_DISTANCE * sizes[a]
+    if is_double.any():
+        message = "an animal seems to be labelled twice in {frames}. Remove the duplicate."
+        yield _Fault("double_instance", message), is_double
 
 
 def _find_copied_frames(labels: _Instances) -> Iterator[Finding]:

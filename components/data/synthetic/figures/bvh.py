@@ -24,6 +24,12 @@ _CHANNEL = re.compile("[xyz].*(position|rotation|scale)")
 _REMARK = re.compile(r" (//|/\*|#|;).*")  # after the name of a joint
 _MOTION_KEY = re.compile(r"(frames|frame\s*time)\s*:?\s*(\S+)", re.IGNORECASE)
 
+_Line = tuple[int, str]  # with its number
+
+
+class _FrameError(ValueError):
+    """The header was read, but the frames do not fit it."""
+
 
 class Capture(NamedTuple):
     """M joints in N poses, in the unit and the axes of their file."""
@@ -44,8 +50,8 @@ class _Joint:
 def read_bvh(file: Path, poses_per_second: float) -> Capture:
     """Return about so many poses of each second, from the first frame on.
 
-    A joint may have any channels in any order; those of its scale are ignored, and so are lines
-    that begin with ``#``. If the file has fewer frames than it states, they are read with a
+    A joint may have any channels in any order; those of its scale are ignored, and so are remarks
+    before the first frame. If the file has fewer frames than it states, they are read with a
     warning.
 
     Raises:
@@ -53,17 +59,69 @@ def read_bvh(file: Path, poses_per_second: float) -> Capture:
         ValueError: it is no BVH; the message names the line.
     """
     numbered = enumerate(re.split(r"\r\n?|\n", read_text(file)), 1)
-    lines = ((number, line) for number, raw in numbered if (line := raw.strip()) and line[0] != "#")
+    lines = [(number, line) for number, raw in numbered if (line := raw.strip()) and line[0] != "#"]
+    try:
+        return _read_lines(iter(lines), file, poses_per_second)
+    except ValueError as error:
+        # Free layout and free remarks exclude each other: a remark may hold braces and keywords.
+        try:
+            header, rows, num_unclosed = _tidy_header(lines)
+            capture = _read_lines(iter(header + rows), file, poses_per_second)
+        except ValueError as other:
+            got_further = isinstance(other, _FrameError) and not isinstance(error, _FrameError)
+            raise (other if got_further else error) from None
+    if num_unclosed:
+        message = (
+            "{file} lacks the closing brace of {num_unclosed} of its joints. If its limbs are "
+            "wrong, export it again."
+        )
+        finding = Finding("unclosed_joints", message, file=file, num_unclosed=num_unclosed)
+        warn(finding, stacklevel=2)
+    return capture
+
+
+def _tidy_header(lines: list[_Line]) -> tuple[list[_Line], list[_Line], int]:
+    """Read a header in which only lines that begin with a keyword in its usual spelling count.
+
+    Returns:
+        The header in its standard form, the lines of the frames, and the number of joints that
+        were left open.
+    """
+    header: list[_Line] = []
+    frame_count: list[_Line] = []
+    expected: set[str] = set()  # what the latest joint has yet to state
+    depth = 0
+    for index, (number, line) in enumerate(lines):
+        key, *values = line.split()
+        if key in ("ROOT", "JOINT", "End"):
+            header.append((number, re.sub(r"\s[{}].*|[{}]", "", line) + " {"))
+            expected = {"OFFSET"} if key == "End" else {"OFFSET", "CHANNELS"}
+            depth += 1
+        elif key in expected:
+            header.append((number, line))
+            expected.remove(key)
+        elif key == "}":
+            header.append((number, key))
+            depth -= 1
+        elif key == "Frames:":
+            frame_count = [(number, line)]
+        elif key == "Frame" and values[:1] == ["Time:"] and values[1:]:
+            header.append((number, "}" * depth + " MOTION"))
+            return [*header, *frame_count, (number, line)], lines[index + 1 :], depth
+    raise ValueError("it has no Frame Time")
+
+
+def _read_lines(lines: Iterator[_Line], file: Path, poses_per_second: float) -> Capture:
     joints = _read_hierarchy(lines)
     stated, frame_time = _read_timing(lines)
     rows = [(number, line.partition("#")[0]) for number, line in lines]
     if not rows:
-        raise ValueError("it has no frame")
+        raise _FrameError("it has no frame")
     step = max(round(1 / (poses_per_second * frame_time)), 1) if frame_time else 1
     width = sum(len(joint.columns) for joint in joints)
     for number, line in rows:
         if (count := len(line.split())) != width:
-            raise ValueError(f"line {number} has {count} numbers for the {width} channels")
+            raise _FrameError(f"line {number} has {count} numbers for the {width} channels")
     values = np.array([_numbers(line.split(), number) for number, line in rows[::step]])
     if len(rows) < stated:
         message = (
@@ -85,7 +143,7 @@ def _read_hierarchy(lines: Iterator[tuple[int, str]]) -> list[_Joint]:
         for words in filter(None, map(str.split, re.split("([{}])", line))):
             key, *values = words[0].upper(), *words[1:]
             if key != "{" and len(joints) > num_blocks:
-                raise ValueError(f"line {number} must open the block of {joints[-1].name}")
+                joints.pop()  # no block follows, so it was a remark such as "end of the arm"
             if key == "MOTION" and joints and not inside:
                 return joints
             if key == "ROOT" and values and not inside:

@@ -52,6 +52,18 @@ def match_joints(
         names: of the file's joints.
         stated: as `complete_joint_names` returns them.
     """
+    match = _match_names(skeleton, names, stated)
+    keypoints = set(skeleton.keypoints)
+    if keypoints <= match[0].keys():
+        return match
+    # What follows the first word of a name may be a remark.
+    shortened = _match_names(skeleton, [name.partition(" ")[0] for name in names], stated)
+    return shortened if keypoints <= shortened[0].keys() else match
+
+
+def _match_names(
+    skeleton: Skeleton, names: Sequence[str], stated: Mapping[str, str | int]
+) -> tuple[dict[int, int], set[str]]:
     keys = [simplify(name) for name in names]
     spellings = [
         [each for alias in aliases for each in _spell(alias, joint in skeleton.keypoints)]

@@ -8,12 +8,11 @@ from __future__ import annotations
 import os
 import zipfile
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.frame_names import list_frames
 from components.data.media.skipped_files import report_skipped
 from components.data.synthetic.figures.bvh import Capture, read_bvh
 from components.data.synthetic.figures.joint_names import (
@@ -23,7 +22,7 @@ from components.data.synthetic.figures.joint_names import (
     simplify,
 )
 from components.data.synthetic.figures.posing import retarget
-from components.data.synthetic.figures.skeleton import Skeleton
+from components.data.synthetic.figures.skeleton import LEFT, RIGHT, Skeleton
 from components.data.synthetic.figures.up_axis import (
     infer_up_axis,
     measure_upright_shares,
@@ -36,6 +35,16 @@ from registry.type_aliases import Array
 
 SUFFIXES = (".bvh", ".npz", ".npy")
 POSES_PER_SECOND = 5  # that are taken from a BVH file; those between them are nearly the same
+MAX_LISTED_FILES = 3  # in one warning
+LOOK = "Look at poses.png in the folder of the run."
+MAX_LENGTH_RATIO = 1.5  # of a bone to that of the skeleton, at the same overall size
+MAX_SIDE_RATIO = 1.25  # of a bone to that of the other side
+MIN_WIDTH_RATIO = 0.45  # of shoulders or hips to those of the skeleton; collars are nearer
+MAX_STRETCH = 0.3  # the range of a bone's length over a clip, in its median length
+NUM_CHECKED_POSES = 24
+# Sides seem exchanged if the other way round, the joints exceed their limits by at most this share
+# of the angle, and by so many degrees less in sum.
+MAX_EXCESS_SHARE, MIN_EXCESS_GAIN = 0.5, 20
 
 
 def list_pose_files(path: str | os.PathLike[str]) -> list[Path]:
@@ -56,6 +65,11 @@ def list_pose_files(path: str | os.PathLike[str]) -> list[Path]:
     return files
 
 
+def read_poses(file: Path, skeleton: Skeleton) -> Array:
+    """Return what `read_pose_files` does for one file."""
+    return read_pose_files([file], skeleton)[0]
+
+
 def read_pose_files(
     files: Sequence[Path],
     skeleton: Skeleton,
@@ -66,8 +80,8 @@ def read_pose_files(
 
     A BVH file names its joints. An ``.npz`` file has ``joints`` (N, M, 3) and ``names`` (M,), and
     an ``.npy`` file has the skeleton's keypoints (N, K, 3) in their order. Axes are right-handed.
-    A pose with a missing joint is left out. A warning names the files whose up axis is in doubt,
-    or that have two joints of one name.
+    A pose with a missing joint is left out. A warning names the files whose poses do not look like
+    the skeleton's.
 
     Args:
         files: of any mix of these kinds.
@@ -95,10 +109,10 @@ def read_pose_files(
             axis, shares = up_axis or "y", measure_upright_shares(skeleton, positions)
             if (usual := max(shares, key=shares.__getitem__)) != axis and shares[usual] > 0.5:
                 tilted[f"{axis} is taken for up, but the body is upright along {usual}"] += [file]
-        keys = [simplify(name) for name in capture.names]
-        for twin in [capture.names[c] for c in columns.values() if keys.count(keys[c]) > 1][:1]:
-            doubts[f"several joints are called like {twin}, which is used"].append(file)
-        poses.append(retarget(skeleton, turn_upright(positions, axis)))
+        positions = turn_upright(positions, axis)
+        for doubt in (*_find_repeats(capture, columns), *find_doubts(skeleton, positions)):
+            doubts[doubt].append(file)
+        poses.append(retarget(skeleton, positions))
     for joint, name in unused.items():
         raise ConfigError(
             f"joint_names: no file of poses has {name!r} for {joint}; {files[-1]} has "
@@ -170,9 +184,87 @@ def _select(
     return positions, rest
 
 
+def _find_repeats(capture: Capture, columns: dict[int, int]) -> list[str]:
+    """Return a doubt if a joint that is used has a namesake, as in a file with two actors."""
+    keys = [simplify(name) for name in capture.names]
+    repeated = [capture.names[c] for c in columns.values() if keys.count(keys[c]) > 1]
+    return [f"several joints are called like {name}, which is used" for name in repeated[:1]]
+
+
 def _warn(doubts: dict[str, list[Path]], advice: str) -> None:
-    """Give one warning for all files of each doubt."""
-    message = "{listed}: {doubts}. Look at poses.png in the folder of the run. {advice}"
+    """Give one warning for all that is doubted of the same files."""
+    by_files = defaultdict(list)
     for doubt, files in doubts.items():
-        values = {"listed": list_frames(map(str, files)), "doubts": doubt, "advice": advice}
-        warn(Finding("doubtful_skeleton", message, "warning", **values), stacklevel=4)
+        by_files[tuple(files)].append(doubt)
+    for group, phrases in by_files.items():
+        listed, more = ", ".join(map(str, group[:MAX_LISTED_FILES])), len(group) - MAX_LISTED_FILES
+        listed += f" and {more} more files" * (more > 0)
+        message = "{listed}: {doubts}. " + LOOK + " {advice}"
+        finding = Finding(
+            "doubtful_skeleton", message, listed=listed, doubts="; ".join(phrases), advice=advice
+        )
+        warn(finding, stacklevel=4)
+
+
+def find_doubts(skeleton: Skeleton, positions: Array) -> list[str]:
+    """Return a phrase for each way in which poses (N, J, 3) with y up do not fit the skeleton."""
+    return list(_check_bones(skeleton, positions)) or list(_check_sides(skeleton, positions))
+
+
+def _check_bones(skeleton: Skeleton, positions: Array) -> Iterator[str]:
+    """Check the bones between two keypoints; rigs disagree about the other joints."""
+    names, parents, rest = skeleton.names, skeleton.parents, skeleton.rest
+    scales = {
+        joint: np.linalg.norm(positions[:, joint] - positions[:, parents[joint]], axis=-1) / length
+        for joint in sorted(skeleton.keypoints)
+        if parents[joint] in skeleton.keypoints
+        and (length := np.linalg.norm(rest[joint] - rest[parents[joint]]))
+    }
+    medians = {joint: float(np.median(scale)) for joint, scale in scales.items()}
+    usual = np.median(list(medians.values()) or 0)
+    others = {joint: other for pair in _pair_sides(skeleton) for joint, other in (pair, pair[::-1])}
+    for joint, median in medians.items():
+        bone = f"the bone from {names[parents[joint]]} to {names[joint]}"
+        if not usual / MAX_LENGTH_RATIO <= median <= usual * MAX_LENGTH_RATIO:
+            yield f"{bone} is too {'long' if median > usual else 'short'}"
+        elif np.ptp(np.quantile(scales[joint], (0.1, 0.9))) > MAX_STRETCH * median:
+            yield f"{bone} changes its length"
+        elif median > MAX_SIDE_RATIO * medians.get(others.get(joint, joint), median):
+            yield f"{bone} is much longer than on the other side"
+    for left, right in _pair_sides(skeleton):
+        if not {left, right} <= set(skeleton.keypoints):
+            continue
+        widths = np.linalg.norm(positions[:, left] - positions[:, right], axis=-1)
+        least = MIN_WIDTH_RATIO * usual * np.linalg.norm(rest[left] - rest[right])
+        if not widths.any():
+            yield f"{names[right]} is always where {names[left]} is"
+        elif left not in scales and widths.max() < least:  # where a limb begins
+            yield f"{names[left]} is too near to {names[right]}"
+
+
+def _check_sides(skeleton: Skeleton, positions: Array) -> Iterator[str]:
+    """Check whether the joints keep much better to their limits with left and right exchanged."""
+    pairs = [pair for pair in _pair_sides(skeleton) if np.isfinite(positions[0, pair]).all()]
+    if not pairs:
+        return
+    limbs = [[pair for pair in pairs if pair[0] in chain] for chain in skeleton.extremities]
+    groups = [[], pairs, *filter(None, limbs)]
+    sample = positions[:: -(-len(positions) // NUM_CHECKED_POSES)]
+    versions = np.repeat(sample[None], len(groups), axis=0)
+    for version, group in zip(versions, groups):
+        for left, right in group:
+            version[:, [left, right]] = sample[:, [right, left]]
+    poses = retarget(skeleton, np.concatenate(versions)).reshape(versions.shape)
+    beyond = np.abs(poses - poses.clip(*np.moveaxis(skeleton.limits, -1, 0)))
+    excess = np.degrees(np.nansum(beyond[:, :, 1:], axis=(2, 3)).mean(axis=1))
+    best = int(excess.argmin())
+    if excess[best] < min(MAX_EXCESS_SHARE * excess[0], excess[0] - MIN_EXCESS_GAIN):
+        joints = ", ".join(skeleton.names[left].removeprefix(LEFT) for left, _ in groups[best])
+        cause = "as in left-handed axes" if groups[best] == pairs else f"at the {joints}"
+        yield f"left and right seem to be exchanged, {cause}"
+
+
+def _pair_sides(skeleton: Skeleton) -> list[tuple[int, int]]:
+    names = skeleton.names
+    rights = {j: RIGHT + n.removeprefix(LEFT) for j, n in enumerate(names) if n.startswith(LEFT)}
+    return [(left, names.index(right)) for left, right in rights.items() if right in names]

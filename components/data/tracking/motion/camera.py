@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from itertools import chain
 from typing import Any
 
 import cv2
@@ -178,18 +177,33 @@ def camera_compensated_blobs(frames: Iterable[Array], fps: float) -> Iterator[li
     to it.
     """
     gap, stride = max(round(0.5 * fps), 1), max(round(0.2 * fps), 1)
-    padding = [None] * (3 * gap)
-    window: deque[Any] = deque(padding, maxlen=6 * gap + 1)  # around frame `index`
-    for index, newest in enumerate(chain(frames, padding), -len(padding)):
-        window.append(newest)
-        if index < 0:
-            continue
-        frame, aligned = window[3 * gap], []
-        for step in (0, 1, 2, 4, 5, 6) if index % stride == 0 else ():
-            other = window[step * gap]
-            if other is not None and (transform := estimate_alignment(other, frame)) is not None:
-                size, border = frame.shape[1::-1], cv2.BORDER_REPLICATE
-                aligned.append(cv2.warpAffine(other, transform, size, borderMode=border))
-        yield (
-            find_blobs(frame, median_image(np.stack(aligned)), 2 * MIN_CONTRAST) if aligned else []
-        )
+    window: deque[Array] = deque()  # the frames from `window_start` on
+    window_start = index = 0
+    source = iter(frames)
+    while True:
+        while window_start + len(window) <= index + 3 * gap:
+            if (next_frame := next(source, None)) is None:
+                break
+            window.append(next_frame)
+        if index - window_start >= len(window):
+            return
+        blobs: list[Blob] = []
+        if index % stride == 0:
+            frame, aligned = window[index - window_start], []
+            for other in range(index - 3 * gap, index + 3 * gap + 1, gap):
+                if other != index and 0 <= other - window_start < len(window):
+                    neighbour = window[other - window_start]
+                    transform = estimate_alignment(neighbour, frame)
+                    if transform is not None:
+                        size, border = frame.shape[1::-1], cv2.BORDER_REPLICATE
+                        aligned.append(
+                            cv2.warpAffine(neighbour, transform, size, borderMode=border)
+                        )
+            if aligned:
+                background = median_image(np.stack(aligned))
+                blobs = find_blobs(frame, background, 2 * MIN_CONTRAST)
+        yield blobs
+        index += 1
+        if index - window_start > 3 * gap:
+            window.popleft()
+            window_start += 1

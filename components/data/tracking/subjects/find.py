@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from contextvars import ContextVar
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import count, pairwise, repeat
 from typing import Any
@@ -56,10 +54,6 @@ MIN_SHARE_IN_BOX = 0.6  # of the subject's box, which must lie within the user's
 MIN_FILL = 0.35  # of the user's box, which must lie within the subject's
 PROMPT_SIZE = (32, 32)  # pixels at which a mask is compared with either
 MIN_REPORTED_ABSENCE = 0.02  # of the frames
-# These call `announce_network`, and load none for a laboratory's recordings.
-ANNOUNCING_FINDERS = (LABEL_FREE_FINDER, TRACKED_FINDER, STUDENT_FINDER)
-
-_is_allowed: ContextVar[bool] = ContextVar("networks_are_allowed", default=True)
 
 
 def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
@@ -303,25 +297,3 @@ def _complete(track: SubjectTrack, footage: Footage, name: str) -> SubjectTrack:
     if crops.shape != boxes.shape or not np.isfinite(crops).all():
         raise ValueError(f"{name}: the crops of a track must be finite, and (T, 4) as its boxes.")
     return replace(track, boxes=boxes, crops=crops)
-
-
-class _NetworkNeeded(BaseException):
-    """Ends a search. It is no Exception, which would be taken for a fault of the recording."""
-
-
-def announce_network() -> None:
-    """Call this before a finder loads a network; it ends a block of `until_network`."""
-    if not _is_allowed.get():
-        raise _NetworkNeeded
-
-
-@contextmanager
-def until_network() -> Iterator[None]:
-    """Run a search only as long as it needs no network, so that it needs no room on a GPU."""
-    token = _is_allowed.set(False)
-    try:
-        yield
-    except _NetworkNeeded:
-        pass
-    finally:
-        _is_allowed.reset(token)

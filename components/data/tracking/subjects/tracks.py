@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 
+import cv2
 import numpy as np
 
 from components.data.tracking.motion.crop_notes import format_frames
+from components.data.tracking.motion.keyframe_choice import sample_evenly
 from components.data.tracking.motion.windows import box_centers
 from components.data.tracking.subjects.find import describe_absence
 from components.data.tracking.subjects.footage import Footage
@@ -28,6 +30,8 @@ MAY_DIFFER = (
 )
 ONE_BOX_HINT = "To follow only one, give a box around it: --subject LEFT,TOP,WIDTH,HEIGHT@FRAME."
 FURTHER_BOX_HINT = "Add --subject LEFT,TOP,WIDTH,HEIGHT@FRAME for each part that has no box yet."
+MIN_PIECE_AREA = 0.2  # of a mask's largest piece; a smaller one may be a hand or a tail
+NUM_PIECE_FRAMES = 16  # of a track, in which the pieces are counted
 
 
 def find_leaps(masks: Sequence[Mask | None]) -> Array:
@@ -117,11 +121,33 @@ def describe_tracks(tracks: Sequence[SubjectTrack], footage: Footage) -> list[st
     return findings
 
 
+def describe_pieces(tracks: Sequence[SubjectTrack]) -> list[str]:
+    """Return a finding on the tracks whose masks mostly consist of several large pieces."""
+    frames: list[int] = []
+    for track in tracks:
+        masks = sample_evenly([mask for mask in track.masks if mask], NUM_PIECE_FRAMES)
+        if 2 * sum(map(_has_pieces, masks)) > len(masks):
+            frames += track.frames
+    if not frames:
+        return []
+    message = (
+        "the mask has separate pieces in {places}, which may be several subjects. {subject_hint}"
+    )
+    places = format_frames(frames)
+    return [Finding("mask_in_pieces", message, places=places, subject_hint=ONE_BOX_HINT)]
+
+
 def jumps_often(masks: Sequence[Mask | None]) -> bool:
     """Return whether the area of a subject often jumps from one keyframe to the next."""
     areas = [mask.area for mask in masks if mask]
     jumps = [max(pair) > MAX_SIZE_JUMP * min(pair) for pair in pairwise(areas)]
     return sum(jumps) > MAX_JUMP_SHARE * len(jumps)
+
+
+def _has_pieces(mask: Mask) -> bool:
+    statistics = cv2.connectedComponentsWithStats(mask.pixels.astype(np.uint8))[2]
+    areas = statistics[1:, cv2.CC_STAT_AREA]
+    return bool((areas >= MIN_PIECE_AREA * areas.max(initial=0)).sum() > 1)
 
 
 def _is_at_border(boxes: Array, footage: Footage) -> Array:

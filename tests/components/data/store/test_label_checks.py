@@ -128,12 +128,22 @@ def test_usual_stand_ins_count_as_hidden(value, sets, tmp_path):
     assert finding.endswith(f"at {value}, {value} count as hidden: '2.png', '5.png'.")
 
 
-def test_a_stand_in_outside_the_frame_is_named(sets, tmp_path):
+@for_each("place", [(1, 1), (319, 239), (9999, 9999)])
+def test_another_stand_in_is_named(place, sets, tmp_path):
     points = POINTS.copy()
-    points[[2, 5], 1] = 9999
-    [finding] = findings(sets / "whole", write_table(tmp_path / "a.csv", points))
+    points[[2, 5], 1] = place
+    finding = findings(sets / "whole", write_table(tmp_path / "a.csv", points))[-1]
     assert finding.severity == "note"
-    assert finding.startswith("labels of 'frames/2.png', 'frames/5.png' lie far outside the frame.")
+    expected = f"{place[0]}, {place[1]} is the place of left_ear in 'frames/2.png', 'frames/5.png'."
+    assert finding.startswith(expected)
+
+
+def test_a_stand_in_is_named_although_other_points_are_empty(sets, tmp_path):
+    points = POINTS.copy()
+    points[[2, 5], 1] = 319, 239
+    points[[0, 2, 4, 6], 2], points[[1, 3], 1] = np.nan, np.nan
+    finding = findings(sets / "whole", write_table(tmp_path / "a.csv", points))[-1]
+    assert finding.startswith("319, 239 is the place of left_ear")
 
 
 def test_a_point_of_the_apparatus_is_named_only_if_no_crop_holds_it(sets, tmp_path):
@@ -153,7 +163,8 @@ def test_duplicates(sets, tmp_path):
     assert reader.notes[0].endswith("1 exact copies of an instance are left out: '1.png'.")
     prepare(reader, tmp_path / "set", origin={"reader": "coco"}, image_size=32)
     assert len(read_prepared(tmp_path / "set").files) == 10
-    [copied] = check_labels(FrameStore(tmp_path / "set"))
+    twice, copied = check_labels(FrameStore(tmp_path / "set"))
+    assert "labelled twice in 'train/0/000004_4'." in twice
     assert "as 'train/0/000006_6', 'train/0/000010_8'." in copied
 
 

@@ -96,16 +96,24 @@ def test_positions_are_those_that_pybvh_computes(tmp_path):
 @for_each(
     ("pattern", "replacement"),
     [
-        ("(ROOT|JOINT|MOTION|Frame)", r"# a {b}\n\1"),
-        ("ROOT", "Take: 1\nROOT"),
-        (r"(JOINT \w+)", r"\1 // a"),
+        *(
+            ("(ROOT|JOINT|MOTION|Frame)", rf"{remark}\n\1")
+            for remark in ("// a {b}", "Take: 1", "end of it", "joint two", "root motion", "{")
+        ),
+        *((r"(JOINT \w+)", rf"\1 {remark}") for remark in ("// a", "# {a}", "of the rig", "{")),
+        ("([{}])", r"\1 end of it"),
+        ("{", ""),
+        (r"}\s*MOTION", "MOTION"),
+        ("MOTION", "MOTION:"),
+        ("MOTION", ""),
+        (r"(?s)(.*)(Frames: 10\n)", r"\2\1"),
         ("(Frame.*)", r"\1 or so"),
         ("CHANNELS ", "CHANNELS 0"),
         ("rotation", "_rotation"),
         (r"\n\Z", "#the\flast\n"),
     ],
 )
-def test_remarks_and_spellings_are_read_as_by_pybvh(tmp_path, pattern, replacement):
+def test_what_pybvh_tolerates_is_read_alike(tmp_path, pattern, replacement):
     pybvh = pytest.importorskip("pybvh")
     file = write_bvh(tmp_path / "a.bvh")
     text, count = re.subn(pattern, replacement, file.read_text())
@@ -263,6 +271,37 @@ def test_the_right_joint_never_takes_an_alias_without_a_side(tmp_path):
     file = write_bvh(tmp_path / "a.bvh", rename=lambda name: names.get(name, name))
     with pytest.raises(ConfigError, match="lacks the joints right_knee;"):
         read_joints(file, read_skeleton(str(tmp_path / "mine.yaml")))
+
+
+@for_each(
+    ("stated", "message"),
+    [
+        ({"left_shoulder": "LeftShoulder"}, "left_shoulder is too near to right_shoulder"),
+        ({"left_ankle": "RightFoot"}, "left_knee to left_ankle"),
+        (
+            {"left_hip": "RightUpLeg", "left_knee": "RightLeg", "left_ankle": "RightFoot"},
+            "exchanged, at the hip, knee, ankle",
+        ),
+    ],
+)
+def test_joints_that_were_taken_for_others_are_noticed(tmp_path, stated, message):
+    other_side = {"Left": "Right", "Right": "Left"}
+    stated = stated | {
+        joint.replace("left", "right"): re.sub("Left|Right", lambda m: other_side[m[0]], name)
+        for joint, name in stated.items()
+    }
+    with pytest.warns(UserWarning, match=message):
+        read_joints(write_bvh(tmp_path / "a.bvh"), joint_names=stated)
+
+
+def test_a_mirror_image_and_a_copied_side_are_noticed_in_one_warning_for_all_files(tmp_path):
+    files = [write_array(tmp_path / f"{i}.npy", lambda p: p * (1, 1, -1)) for i in range(5)]
+    with pytest.warns(UserWarning, match="and 2 more files: .* left-handed axes") as caught:
+        read_pose_files(files, PERSON)
+    assert len(caught) == 1
+    copied = [name.replace("right", "left") for name in PERSON.keypoint_names]
+    with pytest.warns(UserWarning, match="right_wrist is always where left_wrist is"):
+        read_joints(write_array(tmp_path / "a.npy", names=copied))
 
 
 def test_the_picture_shows_each_file_and_a_skipped_one_is_named(tmp_path, capsys):

@@ -26,6 +26,7 @@ from components.detectors.sam2 import SAM2_TINY
 from components.detectors.tracked import DETR, Tracked
 from components.layers.pretrained.object_detector import Detection
 from registry.io.downloads import MissingWeightsError
+from registry.subjects import Mask
 from tests.support.pretrained import hub_file_or_skip
 from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
 from tests.support.tiny.recordings import floor
@@ -209,6 +210,15 @@ def test_a_track_does_not_pass_to_a_twin(stand_ins):
     assert [set(each.boxes[:, 0] > 100) for each in found.tracks] == [{True}, {False}]
     [note] = [each for each in found.notes if each.code == "subject_may_differ"]
     assert "give a box around it" in note
+
+
+@pytest.mark.parametrize(("radius", "is_group"), [(18, True), (8, False)])
+def test_a_mask_of_several_unknown_subjects_is_doubted(stand_ins, monkeypatch, radius, is_group):
+    green = 20, 220, 30
+    frames = scene((green, 24, lambda t: 100), (green, radius, lambda t: 150))
+    group = Mask(np.ones((2, 2)), (60, 30, 112, 60))
+    monkeypatch.setattr(Features, "suggest", lambda self, frames, prompt: [group] * len(frames))
+    assert ("mask_in_pieces" in codes(find(frames))) == is_group
 
 
 @pytest.mark.parametrize("finder", [Tracked, Features])
