@@ -45,6 +45,14 @@ class NearPrior(Gaussian):
         self.register_buffer("centres", torch.zeros(num_landmarks, 2))
         self.register_buffer("inverse_widths", torch.zeros(num_landmarks, 2))
 
+    @property
+    def usual_pose(self) -> Tensor | None:
+        """The prior's mean x and y of each keypoint, and the inverse of their variance (K, 3)."""
+        if not self.inverse_widths.any():
+            return None
+        weights = self.spread**2 * self.inverse_widths.prod(dim=1, keepdim=True)
+        return torch.cat((self.centres, weights), dim=1)
+
     def forward(self, maps: Tensor) -> Landmarks:
         maps = at_least_float32(maps)
         pixels = plane(maps.shape[-2], maps.shape[-1], like=maps)  # (h, w, 2)

@@ -8,7 +8,6 @@ import torch
 from torch import Tensor
 
 from components.base_pipeline import BasePipeline, read_landmarks
-from components.bottlenecks.near_prior import NearPrior
 from components.ops.image.rescale import resize
 from components.rendering.select_limbs import select_limbs
 from components.training.decode_features import SOURCE_FEATURES, decode_features, without_background
@@ -80,7 +79,7 @@ class FeatureReconstruction(BasePipeline):
             raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
         if prior is not None and prior_rasterizer is None:
             raise ValueError("a prior needs a prior_rasterizer, such as rasterizers/skeleton.")
-        if min_rating and not isinstance(bottleneck, NearPrior):
+        if min_rating and not hasattr(bottleneck, "usual_pose"):
             raise ValueError("min_rating needs bottlenecks/near_prior. Set it to 0.")
         self.encoder, self.bottleneck, self.min_rating = encoder, bottleneck, min_rating
         self.rasterizer, self.decoder = rasterizer, decoder
@@ -95,12 +94,8 @@ class FeatureReconstruction(BasePipeline):
 
     @property
     def usual_pose(self) -> Tensor | None:
-        """The prior's mean x and y of each keypoint, and the inverse of their variance (K, 3)."""
-        prior = self.bottleneck
-        if not isinstance(prior, NearPrior) or not prior.inverse_widths.any():
-            return None
-        weights = prior.spread**2 * prior.inverse_widths.prod(dim=1, keepdim=True)
-        return torch.cat((prior.centres, weights), dim=1)
+        """That of the bottleneck (K, 3), if it has one."""
+        return getattr(self.bottleneck, "usual_pose", None)
 
     def forward(self, batch: Batch) -> Outputs:
         """Reconstruct the features of the driving image from its landmarks."""

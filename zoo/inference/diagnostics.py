@@ -11,7 +11,6 @@ import numpy as np
 from components.data.media.recording import Recording
 from components.data.tracking.motion.crop_notes import format_frames
 from components.data.tracking.students.stretches import find_unsure
-from components.ops.confidence import MIN_SCORE
 from components.rendering.portrait.face_finding import OTHER_FACES
 from registry.contract import Landmarks, Outputs, need
 from registry.data.loader import evenly_spaced
@@ -27,6 +26,7 @@ from registry.type_aliases import Array
 from zoo.formatting import format_apart
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, Step
+from zoo.inference.chain.outside import NOT_FOUND_SCORE
 from zoo.inference.chain.pose import ForwardPass
 from zoo.inference.people import noun_of
 from zoo.models.inference_methods import autocast_to_weights
@@ -35,7 +35,6 @@ from zoo.results.tracks import Tracks
 
 CUT_HINT = "It sees only the middle of each frame. Add --crop if the subject is elsewhere."
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
-NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # a mean of the lowest scores, with its rounding
 MIN_RELATIVE_SCORE = 0.5  # of the usual one in training
 DEFAULT_FPS = 25
 UNFAMILIAR = (
@@ -143,8 +142,8 @@ class Diagnostics:
             write_line(finding)
         if len(scores) and not expected and (scores <= NOT_FOUND_SCORE).any():
             message = (
-                "{name}: the model has not found its subject in {count} of {total} images, whose "
-                "points mean nothing. --min-score leaves such points out."
+                "{name}: the model has not found its subject in {count} of {total} images, which "
+                "have no points."
             )
             finding = Finding(
                 "subject_not_found",

@@ -31,8 +31,7 @@ def test_an_upper_body_has_the_same_joints_at_the_end_of_an_oblong_picture(clips
 
 @pytest.mark.parametrize("name", [UPPER_BODY, PEOPLE, "flow-portraits"])
 def test_an_empty_room_has_no_points(clips, name):
-    room = np.asarray(clips["draw_wall"](0, 320, 240, has_floor=True))
-    room = room if room.dtype == np.uint8 else (255 * room).astype(np.uint8)
+    room = clips["draw_wall"](0, 320, 240, has_floor=True)[..., :3].copy()
     cv2.rectangle(room, (120, 110), (220, 122), (90, 60, 30), -1)  # a table
     for x in (128, 206):
         cv2.rectangle(room, (x, 122), (x + 7, 200), (70, 45, 20), -1)

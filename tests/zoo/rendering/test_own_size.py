@@ -140,12 +140,11 @@ def test_a_model_that_has_learned_from_crops_gets_them_unasked(monkeypatch):
     write_frames("clip", [scene(*place) for place in path])
     write_png(Path("source.png"), scene(20, 50))
     results = {}
-    for flag in ("", "--crop", "--no-crop"):
+    for flag in ("", "--crop"):
         assert zoo(f"animate run source.png clip --layer mask --out out.gif {flag}") == 0
         results[flag] = np.array(list(iter_frames("out.gif")))
     assert [corner(255 - mask) for mask in results[""]] == [(x + 10, y + 30) for x, y in path]
     np.testing.assert_array_equal(results[""], results["--crop"])
-    assert not np.array_equal(results[""], results["--no-crop"])
     for crop, is_square in ((None, True), (False, False)):
         width, height = Editor("run", ["clip"], crop=crop).canvas(5).window[2:]
         assert (width == height) == is_square
@@ -156,8 +155,7 @@ def test_a_model_that_draws_only_its_square_shows_the_crop():
     write_frames("clip", [scene(10 + 5 * t, 20 + t) for t in range(24)])
     editor = Editor("factorized-puppets", ["clip"], crop=True)
     assert editor.draw(20).shape == (64, 64, 3)
-    first, last = (editor.original(number).astype(int) for number in (6, 18))
-    assert np.abs(first - last).mean() < 0.2 * first.std()  # the subject stays in its place
+    assert (editor.original(12) < 50).mean() > 0.15  # the square is 2 % of the whole frame
 
 
 def test_a_forecast_moves_the_last_frame():

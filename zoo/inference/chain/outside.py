@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import numpy as np
 
+from components.ops.confidence import MIN_SCORE
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
 MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
+NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # by which a model says that it has no subject; with rounding
 MARGIN_PX = 1.0  # a point on the edge of the picture may be found so far beyond it
 
 
@@ -38,8 +40,13 @@ def score_shown_keypoints(found: Estimates, sizes: Array | None) -> Array:
 
 
 def clear_cut_off(points: Array, found: Estimates, individuals: Array, sizes: Array | None) -> None:
-    """Take the places of `find_cut_off` from the points (T, N, K, 3) of some individuals (M,)."""
-    rows, keypoints = np.nonzero(find_cut_off(found, sizes) & (individuals >= 0)[:, None])
+    """Take the places of `find_cut_off` from the points (T, N, K, 3) of some individuals (M,).
+
+    An instance loses all of them if the model itself says that it has found no subject.
+    """
+    is_nobody = (found.keypoint_scores <= NOT_FOUND_SCORE).all(axis=1, keepdims=True)
+    is_absent = find_cut_off(found, sizes) | is_nobody
+    rows, keypoints = np.nonzero(is_absent & (individuals >= 0)[:, None])
     points[found.frames[rows], individuals[rows], keypoints, :2] = np.nan
 
 
