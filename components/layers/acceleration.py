@@ -1,33 +1,30 @@
-"""Run a small convolutional network faster on a CPU: in ONNX Runtime, or else from its record.
+"""Run a small convolutional network faster on a CPU, in ONNX Runtime.
 
-Such a network spends much of its time between the convolutions, so its operations are recorded,
-with the batch norms folded. The ONNX graph is written from that record in milliseconds, where the
-ten seconds of ``torch.onnx.export`` are more than the runtime saves on several minutes of video.
+Such a network spends much of its time between the convolutions, which the runtime fuses. The graph
+is written from one call of the network in milliseconds, where the ten seconds of
+``torch.onnx.export`` are more than the runtime saves on several minutes of video.
 """
 
 from __future__ import annotations
 
 import ctypes
-import inspect
 import os
 from collections import defaultdict, deque
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
 from importlib.util import find_spec
-from typing import Any, NamedTuple
+from typing import Any
 from weakref import WeakSet
 
-import numpy as np
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
-from torch.nn.utils import fuse_conv_bn_weights
 from torch.overrides import TorchFunctionMode
 
 from components.layers.conv import shortcuts
 from registry.image_size import as_pair
 from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
 OPSET, IR_VERSION = 17, 8  # fixed, since onnx's defaults can be newer than the runtime
@@ -37,15 +34,6 @@ Forward = Callable[[Tensor], Sequence[Tensor]]
 
 ELEMENTWISE = {"add": "Add", "add_": "Add", "sub": "Sub", "div": "Div", "relu": "Relu"}
 CONV_ARGUMENTS = {"stride": (1, 1), "padding": (0, 0), "dilation": (1, 1), "groups": 1}
-FUNCTIONS: dict[str, Callable[..., Tensor]] = {
-    "Add": torch.add,
-    "Conv": F.conv2d,
-    "Div": torch.div,
-    "Relu": torch.relu,
-    "Resize": F.interpolate,
-    "ResizeLike": lambda maps, other: F.interpolate(maps, other.shape[-2:]),
-    "Sub": torch.sub,
-}
 
 _sessions: WeakSet[Any] = WeakSet()
 
@@ -81,38 +69,38 @@ class Accelerator:
             forward: of a module for which `can_accelerate` holds; images -> several maps.
             shape: (C, H, W) of an image that it takes.
         """
+        if not self._uses_onnx:
+            return forward
         images = torch.rand(1, *shape, generator=torch.Generator().manual_seed(0))
         try:
-            recorded = record_network(forward, images)
-            _check(recorded, forward, images)
+            converted = OnnxNetwork(to_onnx(forward, images))
         except Exception:  # a network of another kind, which may fail the recorder in any way
             return forward
-        if self._uses_onnx:
-            try:
-                return _check(OnnxNetwork(recorded), forward, images)
-            except Exception as error:  # the runtime raises all kinds, also while it is imported
-                reason = str(error).strip().partition("\n")[0]
-                write_line(f"ONNX Runtime failed, so torch is used, which is slower: {reason}")
-                self._uses_onnx = False
-        return recorded
+        try:
+            _check(converted, forward, images)
+        except Exception as error:  # the runtime raises all kinds, also while it is imported
+            reason = str(error).strip().partition("\n")[0]
+            write_line(f"ONNX Runtime failed, so torch is used, which is slower: {reason}")
+            self._uses_onnx = False
+            return forward
+        return converted
 
 
 @torch.no_grad()
-def _check(converted: Forward, forward: Forward, images: Tensor) -> Forward:
+def _check(converted: Forward, forward: Forward, images: Tensor) -> None:
     for actual, expected in zip(converted(images), forward(images), strict=True):
         if (actual - expected).abs().max() > TOLERANCE * expected.abs().max():
             raise ValueError("its results differ from torch's.")
-    return converted
 
 
 class OnnxNetwork:
-    """A recorded network in ONNX Runtime, for any batch size, height and width.
+    """A graph of `to_onnx` in ONNX Runtime, for any batch size, height and width.
 
     Threads may call it at the same time; each call uses as many cores as torch would.
     """
 
-    def __init__(self, network: RecordedNetwork) -> None:
-        self.graph = to_onnx(network)
+    def __init__(self, graph: bytes) -> None:
+        self.graph = graph
         # by process and number of threads; calls that shared a session would share its threads too
         self._idle_sessions = defaultdict[tuple[int, int], deque[Any]](deque)
 
@@ -139,163 +127,103 @@ class OnnxNetwork:
         return session
 
 
-def to_onnx(network: RecordedNetwork) -> bytes:
-    """Return an ONNX model that takes `INPUT` of any batch size, height and width."""
+def to_onnx(forward: Forward, example: Tensor) -> bytes:
+    """Return an ONNX model that takes `INPUT` of any batch size, height and width.
+
+    Args:
+        forward: of a network in evaluation mode.
+        example: images (1, C, H, W), on which it is called once.
+
+    Raises:
+        ValueError: it does more than convolve, normalise, add, rectify and repeat pixels.
+    """
     from onnx import TensorProto, helper, numpy_helper  # slow to import
 
-    constants: list[Any] = []
-    nodes: list[Any] = []
-    results = [INPUT]
-
-    def constant(values: Any) -> str:
-        name = f"constant_{len(constants)}"
-        constants.append(numpy_helper.from_array(np.asarray(values, np.float32), name))
-        return name
-
-    def node(name: str, inputs: Sequence[str], **attributes: Any) -> str:
-        output = f"node_{len(nodes)}"
-        nodes.append(helper.make_node(name, inputs, [output], **attributes))
-        return output
-
-    def maps(name: str) -> Any:
-        sizes = [f"{name}_{axis}" for axis in "BCHW"]
-        return helper.make_tensor_value_info(name, TensorProto.FLOAT, sizes)
-
-    for operation in network.operations:
-        inputs = [
-            results[each] if isinstance(each, int) else constant(each.numpy())
-            for each in operation.inputs
-        ]
-        if factor := operation.options.get("scale_factor"):
-            inputs += ["", constant([1, 1, factor, factor])]
-        if operation.name == "ResizeLike":
-            sizes = [node("Shape", inputs[:1], end=2), node("Shape", inputs[1:], start=2)]
-            inputs = [inputs[0], "", "", node("Concat", sizes, axis=0)]
-            results.append(node("Resize", inputs, **NEAREST))
-        else:
-            results.append(node(operation.name, inputs, **_get_attributes(operation)))
-    outputs = [maps(results[each]) for each in network.outputs]
-    graph = helper.make_graph(nodes, "network", [maps(INPUT)], outputs, constants)
+    recorder = _Recorder(example)
+    with torch.no_grad(), shortcuts(False), recorder:
+        results = forward(example)
+    maps = [
+        helper.make_tensor_value_info(name, TensorProto.FLOAT, [f"{name}_{x}" for x in "BCHW"])
+        for name in (INPUT, *(recorder.names[each] for each in results))
+    ]
+    nodes = [helper.make_node(*node, **attributes) for *node, attributes in recorder.nodes]
+    constants = [numpy_helper.from_array(array, name) for name, array in recorder.constants.items()]
+    graph = helper.make_graph(nodes, "network", maps[:1], maps[1:], constants)
     opset = helper.make_opsetid("", OPSET)
     model = helper.make_model(graph, ir_version=IR_VERSION, opset_imports=[opset])
     return bytes(model.SerializeToString())
 
 
-def _get_attributes(operation: Operation) -> dict[str, Any]:
-    options = operation.options
-    if operation.name != "Conv":
-        return NEAREST if operation.name == "Resize" else {}
-    return {
-        "strides": as_pair(options["stride"]),
-        "pads": 2 * as_pair(options["padding"]),
-        "dilations": as_pair(options["dilation"]),
-        "group": options["groups"],
-    }
-
-
-class Operation(NamedTuple):
-    """One step of a network.
+class _Recorder(TorchFunctionMode):
+    """Writes a node for each operation on some images, and on what follows from them.
 
     Attributes:
-        name: as in ONNX, or ``ResizeLike``, which gives maps the size of its second input.
-        inputs: constants, and the numbers of earlier results. Result 0 is the images.
-        options: further arguments of its function in torch.
+        nodes: the operator, the inputs, the outputs and the attributes of each.
+        constants: by their names.
+        names: of the images and of each result.
     """
 
-    name: str
-    inputs: tuple[int | Tensor, ...]
-    options: Mapping[str, Any]
-
-
-@dataclass(frozen=True)
-class RecordedNetwork:
-    """The operations of a network, and the numbers of the results that it returns."""
-
-    operations: Sequence[Operation]
-    outputs: Sequence[int]
-
-    def __call__(self, images: Tensor) -> tuple[Tensor, ...]:
-        """Return what the network does for images (B, C, H, W)."""
-        results = [images.contiguous(memory_format=torch.channels_last)]
-        for name, inputs, options in self.operations:
-            tensors = (results[each] if isinstance(each, int) else each for each in inputs)
-            results.append(FUNCTIONS[name](*tensors, **options))
-        return tuple(results[each] for each in self.outputs)
-
-
-def record_network(forward: Forward, example: Tensor) -> RecordedNetwork:
-    """Return the record of a network in evaluation mode, from one call on images (1, C, H, W).
-
-    Raises:
-        ValueError: it does more than convolve, normalise, add, rectify and repeat pixels.
-    """
-    recorder = _Recorder(example)
-    with torch.no_grad(), shortcuts(False), recorder:
-        outputs = forward(example)
-    return RecordedNetwork(recorder.operations, [recorder.numbers[id(each)] for each in outputs])
-
-
-class _Recorder(TorchFunctionMode):
     def __init__(self, images: Tensor) -> None:
         super().__init__()
-        self.operations: list[Operation] = []
-        self.numbers = {id(images): 0}
-        self._results = [images]  # they stay alive, so that no id is used twice
+        self.nodes: list[tuple[str, list[str], list[str], dict[str, Any]]] = []
+        self.constants: dict[str, Array] = {}
+        self.names = {images: INPUT}
 
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
         result = func(*args, **kwargs)
-        if isinstance(result, Tensor) and any(id(each) in self.numbers for each in args):
-            self._record(func, args, kwargs, result)
-            self.numbers[id(result)] = len(self.operations)
-            self._results.append(result)
+        if isinstance(result, Tensor) and any(map(self._is_result, args)):
+            self.names[result] = self._record(func, args, kwargs, result)
         return result
 
-    def _record(self, func: Any, args: Any, kwargs: dict[str, Any], result: Tensor) -> None:
-        name = getattr(func, "__name__", "")
-        if func is F.batch_norm:
-            self._fold(**inspect.signature(func).bind(*args, **kwargs).arguments)
-        elif func is F.conv2d:
-            images, weight, bias, *others = args
-            options = CONV_ARGUMENTS | dict(zip(CONV_ARGUMENTS, others)) | kwargs
-            bias = weight.new_zeros(len(weight)) if bias is None else bias
-            self._append("Conv", (images, weight, bias), options)
-        elif func is F.interpolate and kwargs.get("mode") == "nearest":
-            self._resize(args[0], result.shape[-2:])
-        elif name in ELEMENTWISE and kwargs.keys() <= {"inplace"}:
-            self._append(ELEMENTWISE[name], args, {})
-        else:
-            raise ValueError(f"the network has an operation {name}.")
+    def _is_result(self, value: Any) -> bool:
+        return isinstance(value, Tensor) and value in self.names
 
-    def _resize(self, maps: Tensor, size: torch.Size) -> None:
+    def _record(self, func: Any, args: Any, kwargs: dict[str, Any], result: Tensor) -> str:
+        name = getattr(func, "__name__", "")
+        if func is F.batch_norm and not kwargs["training"]:
+            maps, *statistics = args
+            inputs = maps, kwargs["weight"], kwargs["bias"], *statistics
+            return self._add_node("BatchNormalization", *inputs, epsilon=kwargs["eps"])
+        if func is F.conv2d:
+            options = CONV_ARGUMENTS | dict(zip(CONV_ARGUMENTS, args[3:])) | kwargs
+            return self._add_node(
+                "Conv",
+                *(each for each in args[:3] if each is not None),
+                strides=as_pair(options["stride"]),
+                pads=2 * as_pair(options["padding"]),
+                dilations=as_pair(options["dilation"]),
+                group=options["groups"],
+            )
+        if func is F.interpolate and kwargs.get("mode") == "nearest":
+            return self._resize(args[0], result.shape[-2:])
+        if name in ELEMENTWISE and kwargs.keys() <= {"inplace"}:
+            return self._add_node(ELEMENTWISE[name], *args)
+        raise ValueError(f"the network has an operation {name}.")
+
+    def _resize(self, maps: Tensor, size: torch.Size) -> str:
         """Record a whole factor, which the runtime is faster at, or else whose size is taken."""
         factor = size[1] // maps.shape[-1]
         if size == (factor * maps.shape[-2], factor * maps.shape[-1]):
-            self._append("Resize", [maps], {"scale_factor": factor})
-            return
-        alike = [x for x in self._results if id(x) in self.numbers and x.shape[-2:] == size]
+            return self._add_node("Resize", maps, "", [1, 1, factor, factor], **NEAREST)
+        alike = [each for each in self.names if each.shape[-2:] == size]
         if not alike:
             raise ValueError("the network resizes its maps to a size that no others have.")
-        self._append("ResizeLike", [maps, alike[-1]], {})
+        parts = self._add_node("Shape", maps, end=2), self._add_node("Shape", alike[-1], start=2)
+        shape = self._add_node("Concat", *parts, axis=0)
+        return self._add_node("Resize", maps, "", "", shape, **NEAREST)
 
-    def _append(self, name: str, inputs: Sequence[Any], options: Mapping[str, Any]) -> None:
-        known = self.numbers
-        references = (known[id(x)] if id(x) in known else _to_constant(x) for x in inputs)
-        self.operations.append(Operation(name, tuple(references), options))
+    def _add_node(self, operator: str, *inputs: Any, **attributes: Any) -> str:
+        """Return the name of a new node's output; inputs are names, results or constants."""
+        output = f"node_{len(self.nodes)}"
+        self.nodes.append((operator, list(map(self._to_name, inputs)), [output], attributes))
+        return output
 
-    def _fold(self, input: Tensor, running_mean: Tensor, running_var: Tensor, **norm: Any) -> None:
-        """Let the last convolution also do the work of the batch norm after it."""
-        is_last = self.operations and self.numbers[id(input)] == len(self.operations)
-        if norm["training"] or not is_last or self.operations[-1].name != "Conv":
-            raise ValueError("the network has a batch norm that follows no convolution.")
-        images, *parameters = self.operations[-1].inputs
-        statistics = running_mean, running_var, norm["eps"], norm["weight"], norm["bias"]
-        folded = map(_to_constant, fuse_conv_bn_weights(*parameters, *statistics))  # type: ignore[call-arg, arg-type]
-        self.operations[-1] = self.operations[-1]._replace(inputs=(images, *folded))
-        del self.numbers[id(input)]  # that result no longer exists
-
-
-def _to_constant(values: Any) -> Tensor:
-    constant = torch.as_tensor(values).detach().clone()
-    is_maps = constant.ndim == 4
-    return constant.contiguous(memory_format=torch.channels_last) if is_maps else constant
+    def _to_name(self, value: Any) -> str:
+        if isinstance(value, str):
+            return value
+        if self._is_result(value):
+            return self.names[value]
+        name = f"constant_{len(self.constants)}"
+        self.constants[name] = torch.as_tensor(value).detach().float().numpy()
+        return name

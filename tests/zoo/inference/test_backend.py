@@ -116,7 +116,7 @@ def test_a_student_of_any_size(size, installed, monkeypatch, capsys):
         monkeypatch.setattr(acceleration, "find_spec", lambda name: None)
     student = build_model(load_config("subject_student", {"model.encoder.weights": "random"}))
     fast = acceleration.Accelerator()(student.eval().compute_maps, (3, *size))
-    assert isinstance(fast, OnnxNetwork if installed else acceleration.RecordedNetwork)
+    assert isinstance(fast, OnnxNetwork) == installed
     assert_same_outputs(fast, student.compute_maps, (2, 3, *size))
     assert not capsys.readouterr().err
 
