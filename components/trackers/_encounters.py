@@ -5,21 +5,28 @@ Costs and evidence are in nats: natural logarithms of ratios of probabilities.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import combinations, groupby, pairwise
 
 import numpy as np
 from scipy.ndimage import minimum_filter1d
 
-from components.trackers._id_switches import CHUNK
 from components.trackers._tracklets import Poses
+from registry.instances import PossibleIdSwitch
 from registry.type_aliases import Array
 
 MIN_COST, MAX_COST = 0.5, 12.0  # of a swap that is considered; the motion's choice wins a tie
 MIN_SPREAD, MAX_SPREAD = 0.05, 5.0  # of where an animal is seen next, in body lengths
 LOSS_COST = 2.0  # of losing sight of an animal
 MAX_SWEEPS = 5  # over all pairs
+CHUNK = 2**15  # detections that are compared at a time, which bounds the memory
+ANCHOR_EVIDENCE = 1e4
+MAX_MARGIN = 4.0  # of a doubtful moment: the other choice has a probability of about 2 % or more
+MAX_TRUST = 10.0  # in the looks, however long they are seen; overruling clear motion is doubtful
+OVERRULED = "swapped against the motion"
+SIMILAR = "a swap fits nearly as well"
+GAP = "lost near another animal"
 
 # Given two individuals, returns for each segment how much better it fits the first than the second.
 Evidence = Callable[[int, int], Array]
@@ -35,7 +42,7 @@ class Encounters:
         frames: (E,) in ascending order, the first frame after each cut.
         costs: (E,), how much worse the motion fits if the tracks are swapped there.
         is_gap: (E,), whether one of the two was out of sight.
-        is_blind: (E,), whether both were, for so long that their places tell nothing.
+        unseen: (E,), the frames since either was last seen.
         before, after: (E, 2), the segments that end and begin there, in the order of their tracks.
         tracks: (S,), the track of each segment.
         segments: (M,), the segment of each detection; -1 if it is in no track.
@@ -44,7 +51,7 @@ class Encounters:
     frames: Array
     costs: Array
     is_gap: Array
-    is_blind: Array
+    unseen: Array
     before: Array
     after: Array
     tracks: Array
@@ -66,17 +73,31 @@ class Encounters:
                 break
         return individuals
 
-    def iter_margins(
-        self, individuals: Array, count: int, evidence: Evidence
-    ) -> Iterator[tuple[tuple[int, int], Array, Array, Array]]:
-        """Yield each pair, its encounters, and what it would cost to decide each the other way.
+    def find_doubts(
+        self, individuals: Array, count: int, evidence: Evidence, spacing: int, max_unseen: int
+    ) -> list[PossibleIdSwitch]:
+        """Return each pair's closest call within ``spacing`` frames, the most doubtful first.
 
-        That cost comes in two parts: by the motion there, and by the evidence around it.
+        The margin of an encounter is what it would cost to decide it the other way. That cost
+        comes in two parts: by the motion there, and by the evidence around it. If neither
+        animal was seen for more than ``max_unseen`` frames, only an anchor settles it.
         """
-        for a, b in combinations(range(count), 2):
-            rows, costs, _, _, support = self._chain(individuals, a, b, evidence)
-            earlier, later = _reach(costs, support), _reach(costs[::-1], support[::-1])[::-1]
-            yield (a, b), rows, costs, np.minimum(earlier, later)
+        doubts = []
+        for pair in combinations(range(count), 2):
+            rows, by_motion, _, _, support = self._chain(individuals, *pair, evidence)
+            later = _reach(by_motion[::-1], support[::-1])[::-1]
+            by_evidence = np.minimum(_reach(by_motion, support), later)
+            margins, listed = by_motion + np.minimum(by_evidence, MAX_TRUST), set[int]()
+            # After a long absence, other light or another animal may pass for known looks.
+            is_listed = margins < MAX_MARGIN
+            is_listed |= (self.unseen[rows] > max_unseen) & (by_evidence < ANCHOR_EVIDENCE / 2)
+            for i in np.argsort(margins, kind="stable"):
+                if is_listed[i] and (frame := int(self.frames[rows[i]])) not in listed:
+                    listed.update(range(frame - spacing, frame + spacing + 1))
+                    reason = GAP if self.is_gap[rows[i]] else SIMILAR
+                    reason = OVERRULED if by_motion[i] < -MAX_MARGIN else reason
+                    doubts.append((float(margins[i]), frame, pair, reason))
+        return [PossibleIdSwitch(*doubt[1:]) for doubt in sorted(doubts)]
 
     def _chain(self, individuals: Array, a: int, b: int, evidence: Evidence) -> tuple[Array, ...]:
         """Describe two individuals as n encounters with each other, between n + 1 spans.
@@ -140,14 +161,14 @@ def find_encounters(
         cuts = frames[(pairs == track).any(axis=1)]
         segments[members] = own[np.searchsorted(cuts, poses.frames[members], side="right")]
     costs, owners = table[:, 3].clip(MIN_COST), np.r_[np.arange(len(tracks)), pairs.ravel()]
-    is_gap, is_blind = table[:, 4:].T > 0
-    return Encounters(frames, costs, is_gap, is_blind, before, after, owners, segments)
+    is_gap, unseen = table[:, 4] > 0, table[:, 5]
+    return Encounters(frames, costs, is_gap, unseen, before, after, owners, segments)
 
 
 def _swap_costs(
     poses: Poses, first: Array, second: Array, frames: Array, step: float, memory: int
 ) -> tuple[Array, Array]:
-    """Return the cost (F,) of swapping two tracks from each frame on, and the two flags (F, 2)."""
+    """Return the cost (F,) of swapping two tracks from each frame on, and is_gap, unseen (F, 2)."""
 
     def around(track: Array) -> tuple[Array, Array]:
         """Return the last detection before each frame, and the next one; -1 if there is none."""
@@ -171,8 +192,8 @@ def _swap_costs(
     (a, next_a), (b, next_b) = around(first), around(second)
     costs = cost(a, next_b) + cost(b, next_a) - cost(a, next_a) - cost(b, next_b)
     is_gap = np.maximum(gaps(a, next_a), gaps(b, next_b)) > 1
-    is_blind = frames - poses.frames[np.maximum(a, b)] > memory
-    return costs, np.column_stack((is_gap, is_blind))
+    unseen = frames - poses.frames[np.maximum(a, b)]
+    return costs, np.column_stack((is_gap, unseen))
 
 
 def _cheapest_exchanges(costs: Array, support: Array) -> Array:

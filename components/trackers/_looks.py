@@ -7,8 +7,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from components.trackers._encounters import Encounters, Evidence
-from components.trackers._id_switches import CHUNK
+from components.trackers._encounters import CHUNK, Encounters, Evidence
 from components.trackers._tracklets import Poses
 from registry.type_aliases import Array
 

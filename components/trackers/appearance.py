@@ -6,14 +6,13 @@ Distances are in body lengths, and evidence is in nats.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 from itertools import combinations
 
 import numpy as np
 from scipy.spatial import KDTree
 
-from components.data.media.video import DEFAULT_FPS
-from components.trackers._encounters import Encounters, Evidence, find_encounters
-from components.trackers._id_switches import GAP, SIMILAR
+from components.trackers._encounters import ANCHOR_EVIDENCE, Encounters, Evidence
 from components.trackers._looks import (
     MIN_SAMPLES,
     Looks,
@@ -23,17 +22,12 @@ from components.trackers._looks import (
     describe,
     learn_looks,
 )
-from components.trackers.pose_motion import Linked, PoseMotion
-from registry.instances import Identities, Instances, PossibleIdSwitch
+from components.trackers.pose_motion import PoseMotion
+from registry.instances import Identities, Instances
 from registry.roles import TRACKERS
 from registry.type_aliases import Array
 
-SAMPLE_S, MIN_SAMPLE_FRAMES = 0.5, 3  # over which an animal's looks are averaged
-JUMP_SHARE = 0.2  # of that time, over which they are averaged on each side of a swap
-ANCHOR_EVIDENCE = 1e4  # in nats, as are the next two
-MAX_MARGIN = 4.0  # of a doubtful moment: the other choice has a probability of about 2 % or more
-MAX_TRUST = 10.0  # in the looks, however long they are seen; overruling clear motion is doubtful
-OVERRULED = "swapped against the motion"
+JUMP_SHARE = 0.2  # of a sample's time, over which the looks are averaged on each side of a swap
 MAX_DISTANCE, MAX_DELAY = 0.4, 20  # between two samples of one place; the delay is in samples
 MAX_JUMP_DISTANCE = 1.0  # between the last sight before a swap and the first one after it
 CLEAR_COST = 4.0  # of a swap against clear motion; a cheaper one has the benefit of the doubt
@@ -81,8 +75,8 @@ class Appearance(PoseMotion):
         if is_open and not has_anchors:
             return linked.to_identities(len(instances), is_count_known=False)
         count = max(len(linked.packed), int(anchors.max()) + 1)
-        length = max(round(SAMPLE_S * (instances.fps or DEFAULT_FPS)), MIN_SAMPLE_FRAMES)
-        encounters = _cut(linked, count, length // 2, np.unique(poses.frames[anchors >= 0]))
+        length = linked.moment
+        encounters = linked.cut(count, np.unique(poses.frames[anchors >= 0]))
         segments, is_tracked = encounters.segments, encounters.segments >= 0
         votes = np.zeros((count, len(encounters.tracks)))
         is_anchor = is_tracked & (anchors >= 0)
@@ -96,18 +90,11 @@ class Appearance(PoseMotion):
         numbers = np.arange(count) if has_anchors else np.argsort(owners[:count])
         individuals = np.full(len(instances), -1)
         individuals[rows[is_tracked]] = numbers[owners[segments[is_tracked]]]
-        doubts = sorted(_iter_doubts(encounters, owners, count, evidence, 2 * length))
         switches = (
-            PossibleIdSwitch(frame, tuple(sorted(numbers[list(pair)].tolist())), reason)
-            for _, frame, pair, reason in doubts
+            replace(doubt, individuals=tuple(sorted(numbers[list(doubt.individuals)].tolist())))
+            for doubt in encounters.find_doubts(owners, count, evidence, 2 * length, linked.memory)
         )
         return Identities(individuals, tuple(switches))
-
-
-def _cut(linked: Linked, count: int, spacing: int, anchored: np.ndarray) -> Encounters:
-    tracks = [np.concatenate(parts) for parts in linked.packed]
-    tracks += [np.zeros(0, int)] * (count - len(tracks))
-    return find_encounters(linked.poses, tracks, linked.step, linked.memory, spacing, anchored)
 
 
 def _decide(
@@ -133,23 +120,6 @@ def _decide(
         if not refuted:
             return owners, evidence_of(shared | confirmed)
         distinct -= refuted
-
-
-def _iter_doubts(
-    encounters: Encounters, owners: np.ndarray, count: int, evidence: Evidence, spacing: int
-) -> Iterator[tuple[float, int, tuple[int, int], str]]:
-    """Yield margin, frame, pair and reason of a pair's closest call within ``spacing`` frames."""
-    for pair, rows, by_motion, by_evidence in encounters.iter_margins(owners, count, evidence):
-        margins, listed = by_motion + np.minimum(by_evidence, MAX_TRUST), set[int]()
-        # After a long absence, other light or another animal may pass for known looks.
-        is_listed = margins < MAX_MARGIN
-        is_listed |= encounters.is_blind[rows] & (by_evidence < ANCHOR_EVIDENCE / 2)
-        for i in np.argsort(margins, kind="stable"):
-            if is_listed[i] and (frame := int(encounters.frames[rows[i]])) not in listed:
-                listed.update(range(frame - spacing, frame + spacing + 1))
-                reason = GAP if encounters.is_gap[rows[i]] else SIMILAR
-                is_overruled = by_motion[i] < -MAX_MARGIN
-                yield float(margins[i]), frame, pair, OVERRULED if is_overruled else reason
 
 
 def differ_in_shared_places(looks: Looks, a: int, b: int) -> bool:

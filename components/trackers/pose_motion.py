@@ -11,13 +11,15 @@ from numpy.typing import NDArray
 
 from components.data.media.video import DEFAULT_FPS
 from components.trackers import _tracklets
-from components.trackers._id_switches import find_id_switches
+from components.trackers._encounters import Encounters, find_encounters
 from registry.assignment import match
-from registry.instances import Identities, Instances
+from registry.instances import Identities, Instances, PossibleIdSwitch
 from registry.roles import TRACKERS
 from registry.type_aliases import Array
 
 MIN_MEMORY_FRAMES = 10
+MOMENT_S, MIN_MOMENT_FRAMES = 0.5, 3
+REUSED = "may be another animal"
 MAX_COASTING_FRAMES = 4  # for which a lost animal is expected to keep its velocity
 VELOCITY_GAIN = 0.5  # the share of the newest step
 GAP_COST = 0.1  # per such frame; a link that costs 1 or more is not made
@@ -31,6 +33,7 @@ class Linked(NamedTuple):
         packed: the tracklets of each individual, as indices into these.
         step: the usual move from one frame to the next, in body lengths.
         memory: the number of frames for which a tracklet waits for its animal.
+        moment: that of a short time, which has one doubt, and one sample of an animal's looks.
     """
 
     rows: Array
@@ -38,14 +41,41 @@ class Linked(NamedTuple):
     packed: list[list[Array]]
     step: float
     memory: int
+    moment: int
+
+    def cut(self, count: int, anchored: Array) -> Encounters:
+        """Return the encounters of ``count`` individuals; see `find_encounters`."""
+        tracks = [np.concatenate(parts) for parts in self.packed]
+        tracks += [np.zeros(0, int)] * (count - len(tracks))
+        spacing = self.moment // 2
+        return find_encounters(self.poses, tracks, self.step, self.memory, spacing, anchored)
 
     def to_identities(self, num_instances: int, is_count_known: bool) -> Identities:
         """Return the identities of all instances, with the moments of doubt."""
         individuals = np.full(num_instances, -1)
         for individual, parts in enumerate(self.packed):
             individuals[self.rows[np.concatenate(parts)]] = individual
-        switches = find_id_switches(self.poses, self.packed, self.step, self.memory, is_count_known)
-        return Identities(individuals, switches)
+        count = len(self.packed)
+        encounters = self.cut(count, np.zeros(0, int))
+        no_evidence = np.zeros(len(encounters.tracks))
+        doubts = encounters.find_doubts(
+            encounters.tracks, count, lambda a, b: no_evidence, 2 * self.moment, self.moment
+        )
+        if is_count_known:
+            return Identities(individuals, tuple(doubts))
+        reuses = {
+            (int(self.poses.frames[tracklet[0]]), individual)
+            for individual, tracklets in enumerate(self.packed)
+            for tracklet in tracklets[1:]
+        }
+        switches = [PossibleIdSwitch(frame, (each,), REUSED) for frame, each in sorted(reuses)]
+        # A newcomer would fit any other free column as well, which is not worth a moment each.
+        switches += (
+            doubt
+            for doubt in doubts
+            if reuses.isdisjoint((doubt.frame, each) for each in doubt.individuals)
+        )
+        return Identities(individuals, tuple(switches))
 
 
 @TRACKERS.register_module("trackers/pose_motion")
@@ -115,7 +145,9 @@ class PoseMotion:
             tracklets = [t for t in tracklets if len(t) >= min(min_length, duration // 5)]
         else:
             tracklets = _tracklets.discard_surplus(poses, tracklets, num_individuals, min_length)
-        return Linked(rows, poses, _tracklets.pack(poses, tracklets, min_length), step, memory)
+        packed = _tracklets.pack(poses, tracklets, min_length)
+        moment = max(round(MOMENT_S * fps), MIN_MOMENT_FRAMES)
+        return Linked(rows, poses, packed, step, memory, moment)
 
     def start(self, num_individuals: int | None) -> Callable[[Instances], NDArray[np.int64]]:
         """Return the function that gives the individuals (M,) of each next frame's instances."""

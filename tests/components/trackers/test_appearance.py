@@ -5,8 +5,7 @@ from itertools import product
 import numpy as np
 import pytest
 
-from components.trackers._encounters import _cheapest_exchanges
-from components.trackers._id_switches import GAP
+from components.trackers._encounters import GAP, _cheapest_exchanges
 from components.trackers.appearance import Appearance
 from components.trackers.pose_motion import PoseMotion
 from registry.instances import Instances

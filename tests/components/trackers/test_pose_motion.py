@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from components.trackers._id_switches import GAP, REUSED, SIMILAR
-from components.trackers.pose_motion import PoseMotion
+from components.trackers._encounters import GAP, SIMILAR
+from components.trackers.pose_motion import REUSED, PoseMotion
 from registry.instances import Instances
 
 LENGTH = 40.0
