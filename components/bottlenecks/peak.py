@@ -30,7 +30,6 @@ class Peak(nn.Module):
 
     reads: Ports = (HEATMAPS,)
     fills = ("prob", "score")
-    prob_is_softmax = True  # of its input, so a pipeline need not compute that again
 
     def __init__(self, *, radius: float = 0.15) -> None:
         super().__init__()

@@ -43,7 +43,6 @@ class Pictorial(nn.Module):
 
     reads: Ports = (HEATMAPS,)
     fills = ("prob", "score")
-    prob_is_softmax = True  # of its input, so a pipeline need not compute that again
     offset: Tensor
     precision: Tensor
 

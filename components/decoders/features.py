@@ -5,7 +5,6 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu
-from components.layers.conv import PointwiseConv
 from registry.contract import Appearance, need
 from registry.ports import Port, Ports
 from registry.roles import DECODERS
@@ -37,10 +36,10 @@ class Features(nn.Module):
         super().__init__()
         self.out_channels = appearance_channels
         self.net = nn.Sequential(
-            PointwiseConv(num_landmarks, width),
-            nn.ReLU(),  # in place, on a view, its gradient would be copied twice
+            nn.Conv2d(num_landmarks, width, 1),
+            nn.ReLU(),
             *conv_norm_relu(width, width),
-            PointwiseConv(width, appearance_channels),
+            nn.Conv2d(width, appearance_channels, 1),
         )
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:

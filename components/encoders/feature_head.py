@@ -12,7 +12,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.encoders.pretrained import Pretrained
-from components.layers.conv import Conv2d, PointwiseConv
+from components.layers.conv import Conv2d
 from components.ops.backend.tracing import is_traced
 from components.ops.grid import axis
 from components.ops.image.rescale import resize
@@ -102,9 +102,9 @@ class FeatureHead(nn.Module):
         self.register_buffer("bias", torch.zeros(features + 1))
         self.register_buffer("fitted", torch.tensor(False))
         self.dropout = nn.Dropout2d(dropout)
-        self.linear = PointwiseConv(features, num_landmarks)
+        self.linear = Conv2d(features, num_landmarks, 1)
         self.hidden = nn.Sequential(
-            PointwiseConv(features, width, bias=False), nn.BatchNorm2d(width), nn.ReLU(inplace=True)
+            Conv2d(features, width, 1, bias=False), nn.BatchNorm2d(width), nn.ReLU(inplace=True)
         )
         self.last = Conv2d(width, num_landmarks, 3, padding=1)
         self.slopes = None

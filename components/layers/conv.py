@@ -47,18 +47,6 @@ class Conv2d(nn.Conv2d):
         return super()._conv_forward(input, weight, bias)
 
 
-class PointwiseConv(nn.Conv2d):
-    """A 1 x 1 convolution as a matrix product, which is faster on small, channels-last maps."""
-
-    def __init__(self, inputs: int, outputs: int, *, bias: bool = True) -> None:
-        super().__init__(inputs, outputs, 1, bias=bias)
-
-    def _conv_forward(self, input: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
-        if not _can_use_product(input, weight):
-            return super()._conv_forward(input, weight, bias)
-        return F.linear(input.movedim(1, -1), weight.flatten(1), bias).movedim(-1, 1)
-
-
 class TrainedPointwiseConv(nn.Conv2d):
     """A 1 x 1 ``nn.Conv2d`` whose training on one CPU thread takes about half the time."""
 
@@ -127,13 +115,6 @@ def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> 
         transposed = transposed.contiguous(memory_format=torch.channels_last)
     summed = F.avg_pool2d(transposed, 2, stride=1, divisor_override=1)
     return summed if bias is None else summed.add_(bias[:, None, None])
-
-
-def _can_use_product(x: Tensor, weight: Tensor) -> bool:
-    """Return whether maps are channels-last on a CPU; torch explains an invalid input."""
-    if is_traced() or not x.is_cpu or x.ndim != 4:
-        return False
-    return x.shape[1] == weight.shape[1] and x.stride(1) == 1
 
 
 def _can_use_shortcut(x: Tensor, weight: Tensor, min_work: int) -> bool:

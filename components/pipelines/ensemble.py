@@ -152,9 +152,7 @@ class Ensemble(Detector):
             return Outputs(landmarks=self.decode(self.members(images)))
         maps = self._encode_maps(images).contiguous()
         found = self.bottleneck(maps)
-        is_softmax = vars(type(self.bottleneck)).get("prob_is_softmax")  # a subclass may differ
-        prob = need(found, "prob") if is_softmax else spatial_softmax(maps, 1.0)
-        mass, score = self._score_probabilities([(1.0, prob)], found.xy)
+        mass, score = self._score([(1.0, maps)], found.xy)
         found, unsure = replace(found, score=score), mass.amin(dim=1) < enough
         if unsure.any():
             step = self.predict_thresholds.tta_rotation_step
@@ -198,12 +196,8 @@ class Ensemble(Detector):
 
     def _score(self, members: Members, xy: Tensor) -> tuple[Tensor, Tensor]:
         """Return the members' probability around points (B, K, 2), and their calibrated scores."""
-        probabilities = [(weight, spatial_softmax(maps.detach(), 1.0)) for weight, maps in members]
-        return self._score_probabilities(probabilities, xy)
-
-    def _score_probabilities(self, probabilities: Members, xy: Tensor) -> tuple[Tensor, Tensor]:
         with torch.no_grad(), torch.autocast(xy.device.type, enabled=False):
-            masses = [weight * mass_around(prob, xy) for weight, prob in probabilities]
+            masses = [weight * mass_around(spatial_softmax(maps), xy) for weight, maps in members]
             mass = torch.stack(masses).sum(dim=0)
             score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
         return mass, score.clamp_min(MIN_SCORE)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -19,7 +18,6 @@ MIN_FOLDS = 5  # cross-validation groups when choosing a penalty
 MAX_GROUP_FRAMES = 100  # frames of one cross-validation group
 MAX_SWAP_ROUNDS = 100  # iterations of `fix_swapped_labels`; a few are enough
 MAX_FIT_FRAMES = 20_000  # of the scores beside a paper's own; MAFL's 19,000 are used whole
-MAX_CACHED_BYTES = 2**23  # of the arguments of a fit that is kept for other protocols
 BLOCK_ROWS = 20_000
 MIN_SINGULAR_RATIO = 1e-6  # directions below this part of the largest one are float32 noise
 
@@ -119,22 +117,6 @@ def ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
 
     Shapes: x (F, K, 2), y (F, 2 J), x_test (N, K, 2), groups (F,) indices; returns (N, 2 J).
     """
-    arrays = (x, y, x_test, groups)
-    if sum(array.nbytes for array in arrays) > MAX_CACHED_BYTES:
-        return _ridge_on_points(*arrays)
-    return _cached_ridge_on_points(
-        *((array.tobytes(), array.dtype.str, array.shape) for array in arrays)
-    )
-
-
-@lru_cache(maxsize=32)  # all protocols of an evaluation request the same fit
-def _cached_ridge_on_points(*arrays: tuple[bytes, str, tuple[int, ...]]) -> Array:
-    return _ridge_on_points(
-        *(np.frombuffer(data, dtype).reshape(shape) for data, dtype, shape in arrays)
-    )
-
-
-def _ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
     predict, linear_error = fit_ridge(x.reshape(len(x), -1), y, groups)
     linear = predict(x_test.reshape(len(x_test), -1))
     x, x_test, targets = (array.reshape(len(array), -1, 2) @ (1, 1j) for array in (x, x_test, y))
