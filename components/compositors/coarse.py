@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import cast
 
 import torch
 from torch import Tensor, nn
@@ -14,7 +14,6 @@ from components.ops.image.rescale import enlarge
 from registry.contract import Layers
 from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
-from registry.testing.example_inputs import Example
 
 GREY = 0.5
 # The mask starts high around the landmarks and low elsewhere. From 1/2, it stays there for long.
@@ -74,6 +73,3 @@ class Coarse(nn.Module):
 
     def _draw_background(self, visible: Tensor) -> Tensor:
         return GREY + enlarge(self.background_net(visible), visible.shape[-2:]) / 2
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        return make.image(), make.maps(stride=STRIDE), make.image(), make.maps(stride=STRIDE)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -13,7 +11,6 @@ from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose, need
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
-from registry.testing.example_inputs import Example
 
 MIN_WEIGHT = 1e-30  # an empty map must not be divided by 0
 MIN_POWER = 1e-34  # smaller powers would become denormal numbers, which are slow
@@ -70,8 +67,3 @@ class LandmarkFeatures(nn.Module):
         coarse = F.conv2d(features, of_features, self.project.bias)
         enlarged = F.interpolate(coarse, colours.shape[-2:], mode="bilinear")
         return enlarged + F.conv2d(colours, of_colours)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        maps = make.maps(self.project.in_channels - 3, stride=2)
-        encoding, drawn = Encoding(features=maps), make.maps(stride=2).abs()
-        return make.image(), Pose(encoding=encoding, landmarks=make.points(), drawn=drawn)

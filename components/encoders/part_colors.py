@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from torch import Tensor, nn
 
 from components.ops.image.rescale import resize
@@ -11,7 +9,6 @@ from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose
 from registry.ports import Port, Ports
 from registry.roles import ENCODERS
-from registry.testing.example_inputs import Example
 
 
 @ENCODERS.register_module("encoders/part_colors")
@@ -35,7 +32,3 @@ class PartColors(nn.Module):
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         weights = pose.drawn / (pose.drawn.sum(dim=(2, 3), keepdim=True) + 1)
         return Encoding(codes=pool_parts(weights, resize(image, weights.shape[-2:]), "sum"))
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        drawn = make.maps(stride=2).abs()
-        return make.image(), Pose(encoding=Encoding(), landmarks=make.points(), drawn=drawn)

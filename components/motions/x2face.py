@@ -11,7 +11,6 @@ from components.ops.grid import at_least_float32, plane
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
-from registry.testing.example_inputs import Example
 
 
 @MOTIONS.register_module("motions/x2face")
@@ -48,9 +47,6 @@ class X2Face(nn.Module):
         driving_grid = shifts_to_grid(self.drive(embedding))
         grid = warp(canonical_grid.movedim(-1, 1), driving_grid, padding="border")
         return Motion(grid=grid.movedim(1, -1))
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        return make.image(), Landmarks(xy=make.points().xy), Landmarks(xy=make.points().xy.detach())
 
 
 def shifts_to_grid(shifts: Tensor) -> Tensor:

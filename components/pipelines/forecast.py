@@ -167,16 +167,6 @@ class Forecast(RenderingMixin, BasePipeline):
         return torch.stack(states, dim=1)
 
     @torch.no_grad()
-    def render(self, last: Tensor, states: Tensor) -> Tensor:
-        """Render the last context frame in each predicted state, keeping its appearance.
-
-        Shapes:
-            (B, 3, H, W), (B, T, K, S) -> (B, T, 3, H, W) in [0, 1]
-        Source: factorized sec D
-        """
-        return torch.stack(list(self._iter_renders(last[:, None], states)), dim=1)
-
-    @torch.no_grad()
     def iter_forecast(
         self, frames: Tensor, steps: int, last: Tensor, condition: Choice = None
     ) -> Iterator[Tensor]:
@@ -205,7 +195,10 @@ class Forecast(RenderingMixin, BasePipeline):
         return Landmarks(xy=xy, **fields)
 
     def _iter_renders(self, frames: Tensor, states: Tensor) -> Iterator[Tensor]:
-        """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S)."""
+        """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S).
+
+        Source: factorized sec D
+        """
         kept = self._find_unpredicted_shapes(frames[:, -1])
         path = [replace(self._to_pose(state), **kept) for state in states.unbind(dim=1)]
         render = self.renderer(frames[:, -1])
