@@ -5,8 +5,8 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration
-from components.ops.gaussians import moments, positive_definite
-from components.ops.image.isotropic import aspect_ratio, isotropic_covariance, isotropic_variance
+from components.ops.gaussians import circular, moments, positive_definite
+from components.ops.image.isotropic import aspect_ratio, isotropic_variance
 from components.ops.part_pooling import regions
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
@@ -45,7 +45,9 @@ class ChannelSoftmax(nn.Module):
         xy, cov = moments(prob)
         variances = cov.diagonal(dim1=-2, dim2=-1)
         aspect = aspect_ratio(prob)
-        isotropic = isotropic_covariance(isotropic_variance(variances, aspect), aspect)
+        isotropic = (
+            circular(xy, 1.0, aspect) * isotropic_variance(variances, aspect)[..., None, None]
+        )
         score = concentration(variances.sum(dim=-1))
         return Landmarks(xy=xy, cov=positive_definite(isotropic), score=score, prob=prob)
 

@@ -83,11 +83,7 @@ class Detector(BasePipeline):
     def find_landmarks(self, images: Tensor) -> Landmarks:
         if self.tta_rotations == 1:
             return read_landmarks(self.bottleneck, self.encoder(images))
-        return self.bottleneck(self._mean_over_rotations(images))
-
-    def _mean_over_rotations(self, images: Tensor) -> Tensor:
-        maps = self._encode_maps(images)
-        return maps if self.tta_rotations == 1 else self._add_rotations(images, maps)
+        return self.bottleneck(self._add_rotations(images, self._encode_maps(images)))
 
     def _add_rotations(self, images: Tensor, maps: Tensor, step: int = 1) -> Tensor:
         """Return the mean of the images' own maps and those of every ``step``-th rotation."""

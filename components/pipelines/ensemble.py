@@ -165,7 +165,8 @@ class Ensemble(Detector):
         members = []
         if self.feature_weight < 1:
             pixels = images if self.feature_encoder is None else F.avg_pool2d(images, 2)
-            members.append((1 - self.feature_weight, self._mean_over_rotations(pixels)))
+            maps = self._add_rotations(pixels, self._encode_maps(pixels))
+            members.append((1 - self.feature_weight, maps))
         if self.feature_encoder is not None and self.feature_weight > 0:
             views = [need(as_encoding(self.feature_encoder(images)), "maps")]
             if self.tta_flip_pairs is not None:

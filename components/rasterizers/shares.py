@@ -8,9 +8,8 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
-from components.ops.gaussians import mahalanobis
+from components.ops.gaussians import circular, mahalanobis
 from components.ops.grid import at_least_float32
-from components.ops.image.isotropic import isotropic_covariance
 from registry.contract import Landmarks
 from registry.ports import Port, Ports
 from registry.roles import RASTERIZERS
@@ -69,7 +68,7 @@ def shares(xy: Tensor, variance: float, peak: float, height: int, width: int) ->
     Source: zhang sec 3
     """
     xy = at_least_float32(xy)
-    cov = isotropic_covariance(torch.full_like(xy[..., 0], variance), width / height)
+    cov = circular(xy, variance, width / height)
     sq_distance = mahalanobis(xy, cov, height, width, "half_pixel")
     logits = math.log(peak) - 0.5 * sq_distance
     return torch.cat((logits, torch.zeros_like(logits[:, :1])), dim=1).softmax(dim=1)

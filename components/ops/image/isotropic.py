@@ -58,14 +58,3 @@ def isotropic_variance(variances: Tensor, aspect: float) -> Tensor:
     Source: zhang sec 3
     """
     return to_isotropic(variances.clamp_min(MIN_VARIANCE).sqrt(), aspect).mean(dim=-1).square()
-
-
-def isotropic_covariance(variance: Tensor, aspect: float) -> Tensor:
-    """Return the covariance, in normalized coordinates, of a Gaussian that is round in pixels.
-
-    Shapes:
-        (...) in isotropic units -> (..., 2, 2)
-    Source: zhang sec 3
-    """
-    variances = torch.stack((variance / aspect, variance * aspect), dim=-1)
-    return variances[..., None] * torch.eye(2, dtype=variance.dtype, device=variance.device)
