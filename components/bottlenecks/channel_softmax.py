@@ -45,9 +45,8 @@ class ChannelSoftmax(nn.Module):
         xy, cov = moments(prob)
         variances = cov.diagonal(dim1=-2, dim2=-1)
         aspect = aspect_ratio(prob)
-        isotropic = (
-            circular(xy, 1.0, aspect) * isotropic_variance(variances, aspect)[..., None, None]
-        )
+        variance = isotropic_variance(variances, aspect)[..., None, None]
+        isotropic = variance * circular(xy, 1.0, aspect)
         score = concentration(variances.sum(dim=-1))
         return Landmarks(xy=xy, cov=positive_definite(isotropic), score=score, prob=prob)
 

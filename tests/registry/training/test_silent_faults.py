@@ -294,7 +294,7 @@ def test_a_forecast_of_points_keeps_the_shapes_of_its_last_frame():
     options = {"width": 4, "model.predictor.state": "points"}
     model = registry.build(load_config("forecast_puppets", options)["model"]).eval()
     images = torch.rand(2, 3, 64, 64, generator=torch.Generator().manual_seed(0))
-    drawn = model.render(images, model.read(images[:, None]))[:, 0]
+    [drawn] = model._iter_renders(images[:, None], model.read(images[:, None]))
     assert torch.equal(drawn, model.image_pipeline.reconstruct(images, images))
 
 
