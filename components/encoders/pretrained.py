@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 from torch.nn import functional as F
 
 from components.data.landmark_cache import fingerprint
@@ -132,7 +132,8 @@ class Pretrained(BackboneEncoder):
 
     def _key(self) -> str:
         """Return the hash of weights and settings; it is computed again if a tensor has changed."""
-        versions = _list_versions(self.backbone)
+        tensors = (*self.backbone.parameters(), *self.backbone.buffers())
+        versions = [(0 if t.is_sparse else t.data_ptr(), t._version) for t in tensors]
         if versions != self._key_memo[0]:
             self._key_memo = versions, fingerprint(self.backbone.state_dict(), self._settings)
         return self._key_memo[1]
@@ -142,21 +143,6 @@ class Pretrained(BackboneEncoder):
 def _has_cache() -> bool:
     """Return whether a feature cache is active; without one, a compiled graph needs no break."""
     return active_feature_cache() is not None
-
-
-def _list_versions(module: nn.Module) -> list[int]:
-    """Return address and version of each tensor; torch's own iterators would take milliseconds."""
-    modules: list[nn.Module | None] = [module]
-    tensors: list[Tensor | None] = []
-    for each in modules:  # which grows meanwhile
-        if each is not None:
-            attributes = each.__dict__
-            modules += attributes["_modules"].values()
-            tensors += attributes["_parameters"].values()
-            tensors += attributes["_buffers"].values()
-    present = [tensor for tensor in tensors if tensor is not None]
-    dense = (tensor for tensor in present if tensor.layout == torch.strided)
-    return [*map(Tensor.data_ptr, dense), *(tensor._version for tensor in present)]
 
 
 def _apply(layer: FrozenLayer | None, maps: Tensor) -> Tensor:
