@@ -84,10 +84,10 @@ def test_every_stage(name, align_corners):
         pairs = out.landmarks, out.source_landmarks
         values = {
             "detector/downsampled_source": antialias_downsample(source, encoder.stride),
-            "detector/hourglass_source": found["hourglass"][1],
-            "detector/logits_source": found["maps"][1].maps[:, :k],
-            "detector/jacobian_maps_source": found["maps"][1].maps[:, k : k + 8],
-            "detector/logits_driving": found["maps"][0].maps[:, :k],
+            "detector/hourglass_source": found["hourglass"][0],
+            "detector/logits_source": found["maps"][0].maps[:, :k],
+            "detector/jacobian_maps_source": found["maps"][0].maps[:, k : k + 8],
+            "detector/logits_driving": found["maps"][1].maps[:, :k],
             "keypoints_source/value": out.source_landmarks.xy,
             "keypoints_source/jacobian": out.source_landmarks.affine,
             "keypoints_driving/value": out.landmarks.xy,
@@ -112,7 +112,7 @@ def test_every_stage(name, align_corners):
             "pyramid_driving/0.25": antialias_downsample(driving, 4),
         }
         if pipeline.image_critic is not None:
-            drawn = pipeline._critic_condition(out.landmarks)
+            drawn = pipeline._critic_condition(out.landmarks, out.render)
             real = pipeline.image_critic(driving, *drawn)
             fake = pipeline.image_critic(out.render, *drawn)
             values["discriminator/generated_map_scale_1"] = fake.scores[0]

@@ -144,7 +144,9 @@ def test_the_trial_step_warns_if_the_decoder_can_copy(name, warps, warns, tmp_pa
             {"type": "transforms/second_view", "driving_warp": warp},
         ],
     }
-    assert (COPY_WARNING in dry_run(cfg, metrics={})) == warns
+    assert (
+        COPY_WARNING in dry_run({**cfg, "evaluate": {"metrics": {"l1": {"type": "metrics/l1"}}}})
+    ) == warns
 
 
 def test_a_swap_inherits_no_correction_that_means_something_else():
