@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 import os
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from components.data.formats.csv_tables import read_rows
+from components.data.formats.spreadsheet import column_roles, open_table, title_key
 from components.data.formats.text import native_name
 from components.data.media.files import (
     has_video_signature,
@@ -25,6 +25,7 @@ from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import VideoReader
 from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
+from registry.findings import Finding, warn
 from registry.io.folders import LeftOut
 from registry.raw import RawClip
 
@@ -186,18 +187,43 @@ def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[R
     Raises:
         ValueError: the table lacks a column.
     """
-    groups = defaultdict(list)
-    header, *rows = read_rows(table)
-    if missing := {"file", *columns} - set(header):
+    opened = open_table(table)
+    roles, keys = column_roles(opened.header[0][1]), [*map(title_key, ("file", *columns))]
+    if missing := set(keys) - roles.keys():
         raise ValueError(f"'{table}' has no column {', '.join(sorted(missing))}.")
-    indices = [header.index(column) for column in columns]
-    for row in rows:
-        groups["/".join(row[i] for i in indices)].append(
-            root / native_name(row[header.index("file")])
-        )
+    texts, _ = opened.read([roles[key] for key in keys], [])
+    groups = defaultdict(list)
+    for file, *parts in zip(*([each.values[k] for k in each.ids.tolist()] for each in texts)):
+        groups["/".join(parts)].append(root / native_name(file))
     clips = []
     for name in sorted(groups, key=natural_sort_key):
         first, *others = sorted(groups[name], key=natural_sort_key)
         place = (first, []) if is_video(first) else (first.parent, [first, *others])
         clips.append(Recording(*place, name=name))
     return clips
+
+
+def warn_of_unmatched(
+    include: Sequence[str],
+    exclude: Sequence[str],
+    has_match: Callable[[str], bool],
+    root: object,
+    names: Sequence[str],
+) -> None:
+    """Warn of each pattern that matches no clip of ``root``; ``names`` are those of some clips."""
+    for argument, patterns in (("include", include), ("exclude", exclude)):
+        for pattern in patterns:
+            if not has_match(pattern):
+                message = (
+                    "the pattern {pattern!r} of {argument} matches no clip of '{root}', so it "
+                    "{argument}s nothing. Its clips have names like {names}."
+                )
+                finding = Finding(
+                    "unmatched_pattern",
+                    message,
+                    pattern=pattern,
+                    argument=argument,
+                    root=root,
+                    names=", ".join(names[:5]),
+                )
+                warn(finding, stacklevel=2)

@@ -176,8 +176,12 @@ def encode_crop(image: NDArray[np.uint8], window: Crop, size: int, suffix: str) 
     Raises:
         ValueError: the window lies outside the frame.
     """
-    resized = fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
-    return _encode_image(resized, suffix)
+    return _encode_image(cut_window(image, window, size), suffix)
+
+
+def cut_window(image: NDArray[np.uint8], window: Crop, size: int) -> NDArray[np.uint8]:
+    """Return the square of `encode_crop` before its compression."""
+    return fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
 
 
 def _encode_image(image: Any, suffix: str) -> bytes:
