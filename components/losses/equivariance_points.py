@@ -36,7 +36,7 @@ class EquivariancePoints(nn.Module):
         super().__init__()
         self.weight, self.distance, self.optional = weight, distance, optional
         if optional:
-            self.reads = ("landmarks", "warped_landmarks")
+            self.reads = ("landmarks",)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         landmarks = need(outputs, "landmarks")
