@@ -33,7 +33,12 @@ NEAREST = {"coordinate_transformation_mode": "asymmetric", "nearest_mode": "floo
 Forward = Callable[[Tensor], Sequence[Tensor]]
 
 ELEMENTWISE = {"add": "Add", "add_": "Add", "sub": "Sub", "div": "Div", "relu": "Relu"}
-CONV_ARGUMENTS = {"stride": (1, 1), "padding": (0, 0), "dilation": (1, 1), "groups": 1}
+CONV_ARGUMENTS: dict[str, Any] = {
+    "stride": (1, 1),
+    "padding": (0, 0),
+    "dilation": (1, 1),
+    "groups": 1,
+}
 
 _sessions: WeakSet[Any] = WeakSet()
 
@@ -146,7 +151,7 @@ def to_onnx(forward: Forward, example: Tensor) -> bytes:
         helper.make_tensor_value_info(name, TensorProto.FLOAT, [f"{name}_{x}" for x in "BCHW"])
         for name in (INPUT, *(recorder.names[each] for each in results))
     ]
-    nodes = [helper.make_node(*node, **attributes) for *node, attributes in recorder.nodes]
+    nodes = [helper.make_node(*node[:3], **node[3]) for node in recorder.nodes]
     constants = [numpy_helper.from_array(array, name) for name, array in recorder.constants.items()]
     graph = helper.make_graph(nodes, "network", maps[:1], maps[1:], constants)
     opset = helper.make_opsetid("", OPSET)
