@@ -1,7 +1,8 @@
 """The documentation of components, read from their files without importing them.
 
 ``keypoint-zoo components`` prints it, and ``keypoint-zoo where`` finds equations in it. Importing
-every component would take seconds, and would fail for plugins that cannot be imported.
+every component would take seconds, and would fail for plugins that cannot be imported. Only the
+arguments of a component come from its class.
 """
 
 from __future__ import annotations
@@ -12,12 +13,14 @@ import re
 import sys
 from collections.abc import Iterator
 from functools import cache
-from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, NamedTuple
+from types import NoneType
+from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from registry import plugins
 from registry.errors import ConfigError
+from registry.roles import ROLES
+from registry.typecheck import get_constructor_hints
 
 SECTIONS = ("Args", "Attributes", "Shapes", "Range", "Raises", "Example", "Source", "Differs")
 _HEADING = re.compile(rf"^({'|'.join(SECTIONS)}):(.*)$")
@@ -28,7 +31,7 @@ class Argument(NamedTuple):
 
     name: str
     kind: str  # its annotation; the values if it is a Literal: "'batch' | 'none'"
-    default: str | None  # as written in the code; None if it must be given
+    default: str | None  # its repr; None if it must be given
     meaning: str  # its description in the Args section
 
 
@@ -38,10 +41,26 @@ class ComponentDoc(NamedTuple):
     name: str  # registered: encoders/unet
     summary: str  # first sentence
     text: str  # the rest before the first section, paragraphs separated by empty lines
-    arguments: tuple[Argument, ...]
+    meanings: dict[str, str]  # of the arguments, from the Args section
     sections: dict[str, str]  # Shapes, Range, Raises, Example, Source, Differs, if present
     file: Path
     line: int  # of the class
+
+    @property
+    def arguments(self) -> tuple[Argument, ...]:
+        """Those of its constructor. This imports it, and raises ConfigError if that fails."""
+        cls = ROLES[self.name.partition("/")[0]].get(self.name)
+        hints = get_constructor_hints(cls)
+        return tuple(
+            Argument(
+                name,
+                _format_annotation(parameter, hints.get(name)),
+                None if parameter.default is parameter.empty else repr(parameter.default),
+                self.meanings.get(name, ""),
+            )
+            for name, parameter in inspect.signature(cls).parameters.items()
+            if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+        )
 
 
 def read_component_doc(name: str) -> ComponentDoc:
@@ -52,7 +71,7 @@ def read_component_doc(name: str) -> ComponentDoc:
 
     Raises:
         ConfigError: its file cannot be read or does not define it; or, for a plugin, two
-            distributions provide it or a module that it imports is not installed.
+            distributions provide it or its module is not installed.
     """
     entries = plugins.find_entry_points(name)
     if not entries:
@@ -68,8 +87,6 @@ def read_component_doc(name: str) -> ComponentDoc:
         file = plugins.find_module_file(module)
         if file is None:
             raise ConfigError(f"there is no module '{module}'.")
-        if missing := missing_imports(file):
-            raise ConfigError(f"it imports '{missing[0]}', which is not installed.")
         return _read_class_doc(name, file, attribute)
     except ConfigError as error:
         raise ConfigError(f"'{name}' of the plugin {owners} cannot be used: {error}") from error
@@ -85,8 +102,8 @@ def _read_class_doc(name: str, file: Path, class_name: str | None) -> ComponentD
         raise ConfigError(f"{file} does not register a class as '{name}'.")
     node = matches[0]
     summary, text, sections = parse_docstring(ast.get_docstring(node) or "")
-    arguments = tuple(_iter_arguments(node, tree, _parse_args_section(sections.pop("Args", ""))))
-    return ComponentDoc(name, summary, text, arguments, sections, file, node.lineno)
+    meanings = _parse_args_section(sections.pop("Args", ""))
+    return ComponentDoc(name, summary, text, meanings, sections, file, node.lineno)
 
 
 def parse_docstring(docstring: str) -> tuple[str, str, dict[str, str]]:
@@ -160,31 +177,6 @@ def get_docstring(obj: Any) -> str:
     raise ConfigError(f"the docstring of {obj} cannot be read: its file does not define it.")
 
 
-def missing_imports(file: Path) -> list[str]:
-    """Return the modules that a file imports at its top level and that are not installed."""
-    imported = [
-        alias.name if isinstance(node, ast.Import) else str(node.module)
-        for node in _tree(file).body
-        if isinstance(node, ast.Import) or (isinstance(node, ast.ImportFrom) and not node.level)
-        for alias in node.names
-    ]
-    return [name for name in dict.fromkeys(imported) if not _is_installed(name)]
-
-
-def _is_installed(module: str) -> bool:
-    package = module.partition(".")[0]
-    try:
-        # submodules of other packages may be created at import; only ours are looked up as files
-        if package in _PROJECT_PACKAGES:
-            return plugins.find_module_file(module) is not None
-        return find_spec(package) is not None
-    except (ImportError, ValueError):
-        return False
-
-
-_PROJECT_PACKAGES = ("registry", "components", "zoo")
-
-
 @cache
 def _tree(file: Path) -> ast.Module:
     try:
@@ -218,76 +210,16 @@ def _parse_args_section(text: str) -> dict[str, str]:
     return descriptions
 
 
-def _iter_arguments(
-    node: ast.ClassDef, tree: ast.Module, descriptions: dict[str, str]
-) -> Iterator[Argument]:
-    constructor = _find_constructor(node, tree)
-    if constructor is None:
-        return
-    function, module_tree = constructor
-    parameters = [*function.args.args[1:], *function.args.kwonlyargs]
-    defaults: list[ast.expr | None] = [None] * (len(function.args.args) - 1)
-    if function.args.defaults:
-        defaults = [*defaults, *function.args.defaults][-len(defaults) :] if defaults else []
-    for argument, default in zip(parameters, [*defaults, *function.args.kw_defaults]):
-        annotation = (
-            _format_annotation(argument.annotation, module_tree) if argument.annotation else ""
-        )
-        default_text = None if default is None else ast.unparse(default)
-        yield Argument(argument.arg, annotation, default_text, descriptions.get(argument.arg, ""))
+def _format_annotation(parameter: inspect.Parameter, hint: Any) -> str:
+    """Return an annotation as it is written; for a ``Literal``, also a named one, its values."""
+    choices = get_args(hint) if get_origin(hint) is Union else (hint,)
+    if any(get_origin(choice) is Literal for choice in choices):
+        return " | ".join(map(_format_choice, choices))
+    written = parameter.annotation
+    return "" if written is parameter.empty else inspect.formatannotation(written).strip("'\"")
 
 
-def _find_constructor(
-    node: ast.ClassDef, tree: ast.Module
-) -> tuple[ast.FunctionDef, ast.Module] | None:
-    """Return ``__init__`` of a class or its nearest base class with one, and that module."""
-    for child in node.body:
-        if isinstance(child, ast.FunctionDef) and child.name == "__init__":
-            return child, tree
-    for base in node.bases:
-        definition = _find_definition(base.id, tree) if isinstance(base, ast.Name) else None
-        if definition is not None and isinstance(definition[0], ast.ClassDef):
-            constructor = _find_constructor(definition[0], definition[1])
-            if constructor is not None:
-                return constructor
-    return None
-
-
-def _format_annotation(annotation: ast.expr, tree: ast.Module) -> str:
-    """Return an annotation as text; for a ``Literal``, also a named one, its values."""
-    if isinstance(annotation, ast.Name):
-        definition = _find_definition(annotation.id, tree)
-        if (
-            definition is not None
-            and isinstance(definition[0], ast.Assign)
-            and _is_literal(definition[0].value)
-        ):
-            return _format_annotation(definition[0].value, definition[1])
-    if isinstance(annotation, ast.BinOp):
-        operands = (annotation.left, annotation.right)
-        return " | ".join(_format_annotation(operand, tree) for operand in operands)
-    if _is_literal(annotation):
-        inner = annotation.slice  # type: ignore[attr-defined]
-        values = inner.elts if isinstance(inner, ast.Tuple) else [inner]
-        return " | ".join(ast.unparse(value) for value in values)
-    return ast.unparse(annotation)
-
-
-def _is_literal(node: ast.expr) -> bool:
-    return isinstance(node, ast.Subscript) and ast.unparse(node.value) == "Literal"
-
-
-def _find_definition(name: str, tree: ast.Module) -> tuple[ast.stmt, ast.Module] | None:
-    """Return the statement that defines a name in a module, followed through our own imports."""
-    for node in tree.body:
-        if isinstance(node, ast.ClassDef) and node.name == name:
-            return node, tree
-        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name:
-            return node, tree
-        if isinstance(node, ast.ImportFrom) and any(a.name == name for a in node.names):
-            module = node.module or ""
-            if module.partition(".")[0] not in _PROJECT_PACKAGES:
-                return None
-            file = plugins.find_module_file(module)
-            return _find_definition(name, _tree(file)) if file is not None else None
-    return None
+def _format_choice(hint: Any) -> str:
+    if get_origin(hint) is Literal:
+        return " | ".join(map(repr, get_args(hint)))
+    return "None" if hint is NoneType else inspect.formatannotation(hint)

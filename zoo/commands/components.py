@@ -45,7 +45,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(name: str | None = None, config: str | None = None) -> CommandResult:
-    """Run the command; without a config, it imports no component."""
+    """Run the command; a list of roles or components imports none of them."""
     from registry.errors import did_you_mean
     from registry.roles import ROLES
 

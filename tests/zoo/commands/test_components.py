@@ -1,6 +1,5 @@
 """keypoint-zoo components: what it reads is what the classes are; plugins; 80 columns."""
 
-import ast
 import inspect
 import json
 import subprocess
@@ -39,11 +38,7 @@ def test_what_is_read_is_what_the_class_takes(name):
         default = parameters[argument.name].default
         assert (argument.default is None) == (default is inspect.Parameter.empty), argument
         if argument.default is not None:
-            try:
-                written = ast.literal_eval(argument.default)
-            except ValueError:  # the name of a constant
-                written = default
-            assert written == default, argument
+            assert argument.default == repr(default), argument
         assert argument.meaning, f"{name}: the docstring's Args lacks '{argument.name}'"
     assert doc.file == docstrings.Path(inspect.getsourcefile(cls))
     assert doc.summary == " ".join(inspect.getdoc(cls).split("\n\n")[0].split())
@@ -130,7 +125,7 @@ def test_a_wrong_name_is_answered_with_the_right_one(what, said):
 @pytest.mark.slow
 def test_no_component_and_no_torch_is_imported():
     code = (
-        "import sys; from zoo.commands.components import run; run(); run('encoders/stem'); "
+        "import sys; from zoo.commands.components import run; run(); run('encoders'); "
         "print([m for m in sys.modules if m == 'torch' or m.startswith('components.')])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True)
@@ -173,6 +168,8 @@ def install(tmp_path, monkeypatch):
         plugins._components.cache_clear()
 
     yield argument
+    sys.modules.pop("acme_good", None)
+    ROLES["encoders"].module_dict.pop("encoders/acme/fancy", None)
     plugins._components.cache_clear()
 
 
@@ -193,18 +190,17 @@ def test_a_plugin_is_listed_with_its_distribution_and_not_imported(install):
     assert "  acme/fancy (kp-acme 1.2)" in components.run().lines
     lines = components.run("encoders").lines
     assert lines[lines.index("encoders/acme/fancy  (kp-acme 1.2)") + 1] == "    Fancy maps."
+    assert "acme_good" not in sys.modules
     result = components.run("encoders/acme/fancy")
     assert result.document["provider"] == "kp-acme 1.2"
     assert "  width: int, default 3" in result.lines
     assert "Used by 0 shipped configs" in result.lines
-    assert "acme_good" not in sys.modules
 
 
 @pytest.mark.parametrize(
     ("entry", "text", "said"),
     [
         ("kp_lost:Fancy", None, "there is no module 'kp_lost'."),
-        ("kp_here:Fancy", "import no_such_library\n", "it imports 'no_such_library', which is not"),
         ("kp_here:Fancy", "def broken(:\n", "cannot be read: invalid syntax"),
         (
             "kp_here:Fancy",
