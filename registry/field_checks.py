@@ -42,24 +42,17 @@ def adds_source_landmarks(pipeline: Any, losses: Mapping[str, Any]) -> bool:
     return can_add and any("source_landmarks" in names for names in reads)
 
 
-def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
-    """Check that every field that a metric reads is inferred.
-
-    Raises:
-        ConfigError: a metric reads what the pipeline does not infer.
-    """
-    for name, metric in metrics.items():
-        if field := find_missing_field(metric, pipeline):
-            raise _unfilled_error(f"evaluate.metrics.{name}", metric, field)
-
-
-def find_missing_field(metric: Any, pipeline: Any) -> str:
-    """Return a field that a metric reads and a pipeline does not infer; empty if there is none."""
-    for field in metric.reads:
-        choices = field.split("|")
-        if not (field.startswith("batch.") or any(_may_infer(pipeline, c) for c in choices)):
-            return str(field)
-    return ""
+def drop_unscorable(metrics: dict[str, Any], pipeline: Any) -> list[str]:
+    """Remove the metrics that read what a pipeline does not infer; return a note on each."""
+    notes = []
+    for name, metric in list(metrics.items()):
+        for field in metric.reads:
+            choices = field.split("|")
+            if not (field.startswith("batch.") or any(_may_infer(pipeline, c) for c in choices)):
+                del metrics[name]
+                notes.append(f"no {name}: this model has no {field}")
+                break
+    return notes
 
 
 def _may_infer(pipeline: Any, name: str) -> bool:

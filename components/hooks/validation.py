@@ -11,6 +11,7 @@ from torch import distributed as dist
 from registry.errors import ConfigError
 from registry.evaluation.batch_loop import make_predictor, score_predictors
 from registry.evaluation.evaluator import build_split_metrics
+from registry.field_checks import drop_unscorable
 from registry.io.checkpoint import keep_rng_state
 from registry.roles import HOOKS
 
@@ -41,6 +42,7 @@ class Validation(Hook):  # type: ignore[misc]
         if not self.every or runner.rank != 0:
             return
         self.metrics, notes = build_split_metrics(job.cfg, job.datasets, "val")
+        notes += drop_unscorable(self.metrics, job.module.pipeline)
         if not self.metrics:
             raise ConfigError(f"train.evaluate_every: {'; '.join(notes)}.")
         protocol, metric = next(iter(self.metrics.items()))

@@ -1,8 +1,8 @@
-"""Find the parts that fit a slot of a config, and name them in the error for those that do not."""
+"""Find the parts that fit a slot of a config, and two parts that do not fit each other."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -10,14 +10,10 @@ from weakref import WeakKeyDictionary
 from registry.build import find_role
 from registry.composition.completion import connect, make_draft, run_model, without_trace
 from registry.composition.draft import REQUIRED, Draft
-from registry.composition.inferences import get_inferences
 from registry.composition.misfit import MisfitError, find_parts, get_node
-from registry.errors import ConfigError, format_error
+from registry.errors import format_error
 from registry.image_size import ImageSize
-from registry.runtime.progress import write_status
 from registry.typecheck import is_shipped
-
-NUM_SUGGESTIONS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,42 +92,3 @@ def find_misfit(
     except (Exception, SystemExit):  # no matter of two parts; the trial step reports it
         return None
     return None
-
-
-def with_suggestions(
-    error: ConfigError, paths: list[str], cfg: Mapping[str, Any], image_size: ImageSize
-) -> ConfigError:
-    """Return an error that goes on to name some parts that fit each of these slots.
-
-    The config's inferences tell which part a slot had before, which alone would be no advice.
-    """
-    sentences = [str(error)]
-    former = {row["key"]: row["part"] for row in get_inferences(cfg, "replaced")}
-    for path in paths:
-        if path.startswith("losses."):
-            sentences.append(f"Without {path}, it may fit.")
-        elif path != "model":
-            write_status(f"{paths[0]} does not fit; trying other parts as {path} ...")
-            tried = try_alternatives(cfg, path, image_size)
-            replaced = former.get(path, "")
-            if names := _suggest(tried, replaced, path.rpartition(".")[2]):
-                sentences.append(f"These fit as {path}: {', '.join(names)}.")
-            elif replaced:
-                sentences.append(f"No other part replaces {replaced} by its name alone.")
-    sentences.append("`keypoint-zoo components --config CONFIG` lists all parts that fit.")
-    return ConfigError(" ".join(sentences))
-
-
-def _suggest(alternatives: Iterable[Alternative], replaced: str, slot: str) -> list[str]:
-    """Return the first parts that fit a slot; if none does, those that lack only an argument."""
-    fitting = []
-    incomplete = []
-    for each in alternatives:
-        is_wrapper = slot in each.needs  # it leaves the choice of the part open
-        if each.needs and each.name != replaced and not is_wrapper:
-            incomplete.append(each.describe())
-        elif not each.needs and not each.problem:
-            fitting.append(each.name)
-        if len(fitting) == NUM_SUGGESTIONS:
-            break
-    return [] if fitting == [replaced] else fitting or incomplete[:NUM_SUGGESTIONS]

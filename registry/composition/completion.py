@@ -24,7 +24,7 @@ from registry.composition.misfit import MisfitError, find_parts, get_node
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Outputs
 from registry.errors import ConfigError, format_error
-from registry.field_checks import UNDECLARED, find_missing_field
+from registry.field_checks import UNDECLARED
 from registry.image_size import ImageSize, as_pair
 from registry.ports import get_connector
 from registry.runtime.process_state import use_fixed_random_numbers
@@ -82,7 +82,7 @@ def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
         elif count in (wanted, *find_chosen_counts(draft.cfg)):
             return done
         for key in omitted:
-            attempt = replace(_copy(draft), is_reworked=True)
+            attempt = _copy(draft)
             attempt.set(key, wanted)
             attempt, count = _complete(attempt, former_count)
             if count == wanted:
@@ -97,7 +97,7 @@ def _complete(draft: Draft, former_count: int) -> tuple[Draft, int]:
         outputs = None if was_incomplete else run_model(draft)
         if not was_incomplete and _runs_as_meant(draft, outputs, former_count):
             return draft, _count(outputs)
-    changed = replace(_copy(draft), is_reworked=True)
+    changed = _copy(draft)
     try:
         _follow_count(changed, former_count)
         connect(changed)
@@ -194,25 +194,12 @@ def run_model(draft: Draft) -> Outputs | None:
     return outputs
 
 
-def find_unscorable(draft: Draft, metrics: Mapping[str, Any]) -> dict[str, str]:
-    """Return, by name, a field that each of these metrics reads and a built-in model lacks."""
-    missing = {}
-    with without_trace(), suppress(Exception, SystemExit):  # training reports any fault
-        parts = find_parts(draft.cfg["model"])
-        if metrics and all(is_shipped(draft.get_class(path)) for path in parts):
-            model = draft.assemble()
-            for name, node in metrics.items():
-                if field := find_missing_field(resolve(node["type"], name), model):
-                    missing[name] = field
-    return missing
-
-
-def can_connect(draft: Draft) -> bool:
-    """Return whether the parts of a draft fit, after any changes that it allows."""
+def can_run(draft: Draft) -> bool:
+    """Return whether the parts of a draft fit and run, after any changes that it allows."""
     try:
         with without_trace():
             connect(draft)
-            draft.assemble()
+            run_model(draft)
     except (Exception, SystemExit):
         return False
     return True

@@ -34,7 +34,6 @@ class Draft:
         model: the built pipeline whose parts to use; None builds each part anew.
         built: parts by their config, which drafts of one model can share.
         outputs: what each built part has given, by the shapes of its inputs; shared likewise.
-        is_reworked: the model did not run as it was written, so its parts were connected.
         failure: the error that has stopped the work; empty if there was none.
     """
 
@@ -48,7 +47,6 @@ class Draft:
     model: Any = None
     built: dict[str, Any] = field(default_factory=dict)
     outputs: MutableMapping[Any, dict[str, Any]] = field(default_factory=WeakKeyDictionary)
-    is_reworked: bool = False
     failure: str = ""
 
     def get_class(self, path: str) -> Any:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from registry.build import build_to_fill
-from registry.composition.completion import can_connect, make_draft, without_trace
+from registry.composition.completion import can_run, make_draft, without_trace
 from registry.composition.inferences import add_inferences, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.config import init_from
@@ -72,7 +72,7 @@ def follow_swap(
 
 def _parts_fit(cfg: Mapping[str, Any]) -> bool:
     size = get_probe_size(cfg)
-    return not size or can_connect(make_draft(cfg, size))
+    return not size or can_run(make_draft(cfg, size))
 
 
 def _find_place(cfg: Mapping[str, Any], part: str, init_cfg: Mapping[str, Any], source: str) -> str:

@@ -45,7 +45,6 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
         cfg: with all edits applied.
         edits: those of the user's files and of the options, the earliest first.
     """
-    every_edit = edits
     edits = [edit for edit in edits if edit.writes("model")]
     changes = [edit for edit in edits if "model" in edit.before]
     first_swap = next((i for i, edit in enumerate(changes) if find_swaps(edit)), 0)
@@ -64,28 +63,8 @@ def work_out_sizes(cfg: dict[str, Any], edits: Sequence[Edit]) -> None:
         if done.inferences:
             cfg["model"] = done.cfg["model"]
         add_inferences(cfg, done.inferences)
-        if done.failure:
-            _record_failure(cfg, done, binding[0].before)
-        if done.is_reworked and any(map(find_swaps, changes)):
-            metrics = get_node(cfg, "evaluate.metrics") or {}
-            inherited = {
-                k: v
-                for k, v in metrics.items()
-                if not any(e.writes(f"evaluate.metrics.{k}") for e in every_edit)
-            }
-            for name, field in completion.find_unscorable(done, inherited).items():
-                del metrics[name]
-                key = f"evaluate.metrics.{name}"
-                add_inferences(cfg, [inference("metric_dropped", key, field=field)])
-
-
-def _record_failure(cfg: dict[str, Any], draft: Draft, before: Mapping[str, Any]) -> None:
-    """Keep why the parts could not be connected, and which they replace, for the later error."""
-    for path in sorted(draft.new):
-        former = get_node(before, f"{path}.type")
-        if former and former != get_node(draft.cfg, f"{path}.type"):
-            add_inferences(cfg, [inference("replaced", path, part=former)])
-    add_inferences(cfg, [inference("failure", "model", error=draft.failure)])
+        if done.failure:  # kept for the error that training will give
+            add_inferences(cfg, [inference("failure", "model", error=done.failure)])
 
 
 def complete_omitted_sizes(cfg: dict[str, Any]) -> None:

@@ -29,7 +29,7 @@ from registry.evaluation.last_frame import with_last_frame
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.rows import Scores, assemble_rows
-from registry.field_checks import find_missing_field
+from registry.field_checks import drop_unscorable
 from registry.findings import Finding
 from registry.io import checkpoint
 from registry.io.atomic import write_json
@@ -146,10 +146,7 @@ def evaluate(
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
     metrics, left_out = build_split_metrics(cfg, datasets)
-    for name, metric in list(metrics.items()):
-        if field := find_missing_field(metric, pipeline):
-            del metrics[name]
-            left_out.append(f"no {name}: this model has no {field}")
+    left_out += drop_unscorable(metrics, pipeline)
     if not metrics:
         raise ConfigError(f"nothing to evaluate: {'; '.join(left_out)}.")
     for split in ("fit", "test"):

@@ -24,7 +24,7 @@ from registry.data.record_framing import list_finders, match_prior_to_frames, re
 from registry.data.sample_images import sample_images
 from registry.evaluation.evaluator import build_split_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
-from registry.field_checks import check_metrics
+from registry.field_checks import drop_unscorable
 from registry.findings import Finding
 from registry.framing import FRAMING_KEY, stated_options
 from registry.initialization import LoadedTensors
@@ -65,7 +65,7 @@ class Job:
         record: how the run was made.
         findings: what the checks of its data and of its result have found.
         framing: how the training frames are made; see :mod:`registry.framing`.
-        left_out: one line for each score that is skipped for lack of data, with the reason.
+        left_out: one line for each score that is skipped, with the reason.
         scored: whether any metric has data to be computed on.
         init_notes: lines on what gets no weights from ``train.init``, and on the precisions.
         warnings: those of the trial step, for the log.
@@ -130,7 +130,6 @@ class Job:
         self.left_out: list[str] = []
         if cfg.get("evaluate"):  # find mistakes there before training, not after it
             metrics, self.left_out = build_split_metrics(cfg, self.datasets)
-        self.scored = bool(metrics)
         self.metrics: dict[str, Any] = {}
         self.framing = record_framing(cfg, self.datasets("train"))
         if self.state is not None and FRAMING_KEY in self.state:
@@ -151,8 +150,8 @@ class Job:
                     pipeline, cfg, self.init_root, find_weights, framing=self.framing
                 )
             self.init_notes = notes + describe_random_parts(pipeline, cfg, loaded.find(pipeline))
-        else:  # the metrics may have changed since the trial step
-            check_metrics(pipeline, metrics)
+        self.left_out += drop_unscorable(metrics, pipeline)
+        self.scored = bool(metrics)
         self.module = TrainModule(pipeline, losses, transforms)
         to_channels_last(self.module)
         # A student has no frozen network, but the teacher in its data has.

@@ -197,29 +197,16 @@ def test_a_run_whose_loss_lacks_its_part_never_starts(case, tmp_path):
     assert not (tmp_path / "run").exists()
 
 
-WRONG_METRICS = {
-    "masks, without a compositor": (
-        "metrics/mask_iou",
-        "evaluate.metrics.some: MaskIou reads Outputs.layers.mask, which this config does not "
-        "fill; it is produced by compositors/mask_blend.",
-    ),
-    "states, of a pipeline that forecasts nothing": (
-        "metrics/state_error",
-        "evaluate.metrics.some: StateError reads Outputs.states, which this config does not fill; "
-        "it is produced by pipelines/forecast.",
-    ),
-}
-
-
-@pytest.mark.parametrize("case", WRONG_METRICS)
-def test_a_run_whose_metric_lacks_its_part_never_starts(case, tmp_path):
-    name, text = WRONG_METRICS[case]
+@pytest.mark.parametrize(
+    ("name", "field"), [("metrics/mask_iou", "layers.mask"), ("metrics/state_error", "states")]
+)
+def test_a_metric_that_lacks_its_part_is_left_out_before_the_first_step(name, field, tmp_path):
     cfg = load_config(write_config(tmp_path))
     cfg["evaluate"]["metrics"] = {"some": {"type": name}}
     cfg["data"]["fit"] = cfg["data"]["test"]
-    with pytest.raises(ConfigError) as caught:
-        start_job(cfg, tmp_path / "run")
-    assert str(caught.value).startswith(text)
+    job = start_job(cfg, tmp_path / "run")
+    assert job.left_out == [f"no some: this model has no {field}"]
+    assert not job.scored
 
 
 # protocols themselves

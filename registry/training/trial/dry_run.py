@@ -25,7 +25,7 @@ from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, as_run_error, format_error
 from registry.evaluation.evaluator import build_split_metrics
-from registry.field_checks import check_loss, check_metrics
+from registry.field_checks import check_loss, drop_unscorable
 from registry.findings import Finding, as_finding, warn
 from registry.io import checkpoint
 from registry.ports import get_ports
@@ -141,7 +141,7 @@ class _Trial:
                 return [*notes, UNPREPARED_WARNING.format(component, format_error(error))]
             if isinstance(error, MissingFieldError):
                 raise
-            raise explain_failure(error, component, self.cfg, self.arrays, _build_module) from error
+            raise explain_failure(error, component, self.cfg, self.arrays) from error
 
     def _check_data(self) -> list[str]:
         notes = []
@@ -164,7 +164,7 @@ class _Trial:
         if not module.losses:
             raise ConfigError("losses: the section is empty. Add at least one loss.")
         self._check_pairs(module)
-        check_metrics(module.pipeline, metrics)
+        drop_unscorable(metrics, module.pipeline)
         for name in self.settings.init:
             get_submodule(module.pipeline, name)
         if self.settings.checkpointing:

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from itertools import islice
 from typing import Any
 
-import torch
-from torch import Tensor
-
-from registry.composition.alternatives import find_misfit, with_suggestions
+from registry.composition.alternatives import find_misfit
+from registry.composition.completion import can_run, make_draft
 from registry.composition.inferences import get_inferences
-from registry.composition.misfit import MisfitError, find_parts
+from registry.composition.misfit import find_parts
 from registry.config.input_size import get_image_size
 from registry.config.swaps import get_probe_size
 from registry.errors import (
@@ -27,8 +26,6 @@ from registry.image_size import SIZE_ARGUMENTS, ImageSize, as_pair, as_size
 MAX_MESSAGE_LENGTH = 300
 SIZE_MULTIPLES = (2, 4, 8, 16, 32, 64)  # suggested image sizes are multiples of these
 
-BuildModule = Callable[[Mapping[str, Any]], Any]
-
 
 @contextmanager
 def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
@@ -39,26 +36,19 @@ def explain_misfits(cfg: Mapping[str, Any]) -> Iterator[None]:
         if as_run_error(error) or not (size := get_probe_size(cfg)):
             raise
         if isinstance(error, InterfaceError) and error.path in find_parts(cfg["model"]):
-            raise with_suggestions(error, [error.path], cfg, size) from error
+            raise _with_advice(error) from error
         misfit = find_misfit(cfg, size)
-        if misfit is not None and misfit.is_stated and not _fits_at_rounded_size(cfg, size):
-            raise _name_alternatives(misfit, cfg, size) from error
+        # if the image size is to blame, another part would be the wrong advice
+        if misfit is not None and misfit.is_stated and not suggest_sizes(cfg, size):
+            raise _with_advice(misfit) from error
         cause = next((row["error"] for row in get_inferences(cfg, "failure")), "")
         if cause and type(error) is ConfigError and str(error) not in cause:
             raise ConfigError(f"{error} Its sizes could not be worked out: {cause}") from error
         raise
 
 
-def _name_alternatives(misfit: MisfitError, cfg: Mapping[str, Any], size: ImageSize) -> ConfigError:
-    return with_suggestions(misfit, [misfit.reader, misfit.giver], cfg, size)
-
-
-def _fits_at_rounded_size(cfg: Mapping[str, Any], size: ImageSize) -> bool:
-    """Return whether the image size is to blame, so that another part would be the wrong advice."""
-    return any(
-        find_misfit(replace_size(cfg, size, rounded), rounded) is None
-        for rounded in round_size(size, math.ceil)
-    )
+def _with_advice(misfit: ConfigError) -> ConfigError:
+    return ConfigError(f"{misfit} `keypoint-zoo components --config CONFIG` lists parts that fit.")
 
 
 def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any) -> None:
@@ -66,7 +56,7 @@ def check_silent_misfits(cfg: Mapping[str, Any], pipeline: Any) -> None:
     if size := get_probe_size(cfg):
         misfit = find_misfit(cfg, size, pipeline)
         if misfit is not None and misfit.is_silent:
-            raise _name_alternatives(misfit, cfg, size)
+            raise _with_advice(misfit)
 
 
 def explain_failure(
@@ -74,7 +64,6 @@ def explain_failure(
     component: str,
     cfg: Mapping[str, Any],
     arrays: Mapping[str, Any] | None,
-    build: BuildModule,
 ) -> Exception:
     """Return the error to raise for a failed trial step.
 
@@ -83,7 +72,6 @@ def explain_failure(
         component: where; see ``find_failing_component``.
         cfg: resolved config.
         arrays: the batch on which the forward pass failed; None if something else did.
-        build: returns pipeline and losses of a config, to try other image sizes with.
     """
     message = format_error(error)
     size = get_image_size(cfg)
@@ -102,13 +90,13 @@ def explain_failure(
         hint = "A part changes a tensor that the backward pass needs. Write x = x + y for x += y."
     elif size and (actual := _measure_images(arrays or {})) and actual != size:
         hint = f"The dataset's images have another size than image_size={size}. Set it to {actual}."
-    elif size and arrays is not None and (sizes := suggest_sizes(cfg, arrays, size, build)):
+    elif size and arrays is not None and (sizes := suggest_sizes(cfg, size)):
         choices = " or ".join(map(str, sizes))
         hint = f"image_size={size} does not fit this model. Use {choices}."
     else:
         probed = get_probe_size(cfg) if isinstance(error, RuntimeError) else None
         if probed and (misfit := find_misfit(cfg, probed)) and misfit.giver != "model":
-            return _name_alternatives(misfit, cfg, probed)
+            return _with_advice(misfit)
         hint = "The parts of the config do not fit each other, or do not fit the data."
     return ConfigError(f"{hint} ({component} fails: {message[:MAX_MESSAGE_LENGTH]})")
 
@@ -119,17 +107,16 @@ def _measure_images(arrays: Mapping[str, Any]) -> ImageSize | None:
     return as_size((shape[1], shape[2])) if len(shape) == 3 or shape[3:] in ((1,), (3,)) else None
 
 
-def suggest_sizes(
-    cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: ImageSize, build: BuildModule
-) -> list[ImageSize]:
-    """Return the nearest smaller and larger image sizes that the model accepts, if any."""
-    below = round_size(size, math.floor)
-    above = round_size(size, math.ceil)
-    nearest = (
-        next(_working_sizes(cfg, arrays, size, candidates, build), None)
-        for candidates in (below, above)
-    )
-    return [candidate for candidate in nearest if candidate is not None]
+def suggest_sizes(cfg: Mapping[str, Any], size: ImageSize) -> list[ImageSize]:
+    """Return the nearest smaller and larger image sizes at which a model runs, if not at this."""
+
+    def runs(candidate: ImageSize) -> bool:
+        return can_run(make_draft(replace_size(cfg, size, candidate), candidate))
+
+    if not get_probe_size(cfg) or runs(size):
+        return []
+    candidates = (round_size(size, rounding) for rounding in (math.floor, math.ceil))
+    return [fitting for each in candidates for fitting in islice(filter(runs, each), 1)]
 
 
 def round_size(size: ImageSize, rounding: Callable[[float], int]) -> list[ImageSize]:
@@ -137,22 +124,6 @@ def round_size(size: ImageSize, rounding: Callable[[float], int]) -> list[ImageS
     height, width = as_pair(size)
     pairs = ((n * rounding(height / n), n * rounding(width / n)) for n in SIZE_MULTIPLES)
     return [as_size(pair) for pair in dict.fromkeys(pairs) if min(pair) and pair != (height, width)]
-
-
-def _working_sizes(
-    cfg: Mapping[str, Any],
-    arrays: Mapping[str, Any],
-    size: ImageSize,
-    candidates: Iterable[ImageSize],
-    build: BuildModule,
-) -> Iterator[ImageSize]:
-    """Yield the candidate image sizes at which a forward pass succeeds."""
-    for candidate in candidates:
-        try:
-            build(replace_size(cfg, size, candidate))(**_resize_batch(arrays, size, candidate))
-        except (Exception, SystemExit):  # whatever the reason, this size is not suggested
-            continue
-        yield candidate
 
 
 def replace_size(node: Any, old: ImageSize, new: ImageSize) -> Any:
@@ -167,16 +138,3 @@ def replace_size(node: Any, old: ImageSize, new: ImageSize) -> Any:
     if isinstance(node, (list, tuple)):
         return [replace_size(value, old, new) for value in node]
     return node
-
-
-def _resize_batch(arrays: Mapping[str, Any], old: ImageSize, new: ImageSize) -> dict[str, Any]:
-    """Return a batch with images, masks and flow resized, by nearest-neighbour sampling."""
-    rows, columns = (torch.arange(n) * side // n for side, n in zip(as_pair(old), as_pair(new)))
-    resized = dict(arrays)
-    for key, value in arrays.items():
-        shape = value.shape if isinstance(value, Tensor) else ()
-        for axis in range(1, len(shape) - 1):
-            if shape[axis : axis + 2] == as_pair(old):
-                resized[key] = value.index_select(axis, rows).index_select(axis + 1, columns)
-                break
-    return resized

@@ -61,14 +61,6 @@ def test_a_connector_gives_each_part_the_shapes_that_forward_does(name):
         assert connected[path] <= trained[path], path
 
 
-@pytest.mark.slow
-def test_the_part_that_was_just_replaced_is_no_advice():
-    options = SMALL | {"model.bottleneck.type": "bottlenecks/gaussian"}
-    with pytest.raises(ConfigError, match="No other part replaces bottlenecks/affine") as caught:
-        dry_run(load_config("fomm_puppets_flow", options))
-    assert "These fit as model.bottleneck" not in str(caught.value)
-
-
 def test_an_error_names_what_kept_the_sizes_from_being_worked_out(register):
     class Faulty(nn.Conv2d):
         def __init__(self, *, in_channels: int):

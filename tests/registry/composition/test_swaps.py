@@ -108,13 +108,6 @@ def test_inherited_sizes_follow_the_new_part_and_other_arguments_are_dropped():
     assert "model.rasterizer: dropped stride, kernel, scale" in cfg["worked_out"][0]
 
 
-def test_an_inherited_metric_of_what_the_new_part_lacks_is_dropped():
-    cfg = load_config(
-        "factorized_puppets", {"width": 4, "model.compositor.type": "compositors/add"}
-    )
-    assert list(cfg["evaluate"]["metrics"]) == ["regression", "containment", "psnr"]
-
-
 def test_a_size_follows_a_changed_argument_and_a_written_number_of_landmarks():
     model = load_config("factorized_puppets", {"model.encoder.encoder.width": 6})["model"]
     assert model["appearance_encoder"]["features"] == 6
@@ -191,18 +184,18 @@ def test_initial_weights_follow_a_swap(tmp_path):
         ("factorized", "decoder", dict(name="decoders/light_unet", appearance_channels=7),
          "'decoders/light_unet' .* 'encoders/landmark_features' .* 7 channels, and gets 16"),
         ("factorized", "bottleneck", dict(name="bottlenecks/channel_softmax", num_landmarks=16),
-         "channel_softmax' .* 'encoders/anchored' .* 17 channels, and gets 16.*ks/gaussian"),
+         "channel_softmax' .* 'encoders/anchored' .* 17 channels, and gets 16"),
         ("keypointgan", "rasterizer", dict(name="rasterizers/edge_graph"),
-         "regressor' .*edge_graph' .* are -1, but are drawn as 0.*rasterizers/skeleton"),
+         "regressor' .*edge_graph' .* are -1, but are drawn as 0"),
         ("keypointgan", "decoder", dict(name="decoders/features"),
-         r"'decoders/features' .* \(3, 64, 64\).*decoders/conditional"),
+         r"'decoders/features' .* \(3, 64, 64\)"),
         ("factorized", "bottleneck", dict(name="bottlenecks/coordinates"),
-         "'losses/on_moving' .* 'bottlenecks/coordinates' .* landmarks.prob.*ks/gaussian"),
+         "'losses/on_moving' .* 'bottlenecks/coordinates' .* landmarks.prob"),
         ("factorized", "decoder", dict(name="decoders/moved"),
-         "does not fit Decoder: .* fit as model.decoder: .*decoders/conditional"),
+         "does not fit Decoder: .*components --config"),
     ],
 )  # fmt: skip
-def test_a_misfit_names_both_parts_the_reason_and_parts_that_fit(method, slot, node, message):
+def test_a_misfit_names_both_parts_and_the_reason(method, slot, node, message):
     cfg = swapped(method, slot, **node)
     with pytest.raises(ConfigError, match=message):
         dry_run(cfg)
