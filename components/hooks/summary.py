@@ -14,7 +14,7 @@ from components.diagnostics.clip_checks import check_clips
 from components.diagnostics.data_summary import describe_left_out, describe_split, list_unread_files
 from components.diagnostics.moving_camera import describe_subtraction
 from components.diagnostics.prior_checks import check_prior
-from components.diagnostics.schedule_notes import describe_early_end, describe_scheduler_end
+from components.diagnostics.schedule_notes import describe_early_end
 from components.diagnostics.verdict import judge_landmarks
 from components.rendering.animation import as_renders
 from components.visualization.images import write_png
@@ -173,7 +173,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
         yield f"  learning rate {settings.lr:g}, {', '.join(classes)}"
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
-    yield from describe_schedule_notes(job)
+    if early_end := describe_early_end(settings.lr_factors, settings.iterations):
+        yield early_end
     if not _lacks_test_data(job):  # it is not too late to supply what is missing
         yield from describe_skipped_scores(job)
 
@@ -208,7 +209,8 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
     batch = format_count(settings.batch_size, "item")
     yield f"iterations {start} to {settings.iterations}, {batch} each"
     yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
-    yield from describe_schedule_notes(job)
+    if early_end := describe_early_end(settings.lr_factors, settings.iterations):
+        yield early_end
     files = [f"log in {work_dir}/log.txt", f"curve in {work_dir}/curve.png"]
     if settings.panels_every and pipeline.infers:
         files.append(
@@ -247,17 +249,6 @@ def describe_lr_schedule(settings: Any) -> str:
         final_factor = lr_factor(points, settings.iterations)
         text += f": at the end of the run, which comes before, times {final_factor:g}"
     return text
-
-
-def describe_schedule_notes(job: Any) -> list[str]:
-    """Return the lines on a schedule that does not fit its run, or that resuming has changed."""
-    iterations = job.settings.iterations
-    notes = (
-        describe_early_end(job.settings.lr_factors, iterations),
-        describe_scheduler_end(job.runner_settings.get("param_scheduler", ()), iterations),
-        job.lr_change_note,
-    )
-    return [note for note in notes if note]
 
 
 def describe_mmengine_optimizer(cfg: Any) -> Iterator[str]:

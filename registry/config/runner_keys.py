@@ -7,16 +7,18 @@ holds; to name both in one file is an error.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from copy import deepcopy
 from typing import Any
 
 from registry.errors import ConfigError, did_you_mean
 
-DICT_KEYS = ("optim_wrapper", "default_hooks", "visualizer")
+DICT_KEYS = ("optim_wrapper", "visualizer")
 RUNNER_KEYS = (*DICT_KEYS, "param_scheduler", "custom_hooks", "find_unused_parameters")
 # key -> what to do instead
 UNSUPPORTED_KEYS = {
     "train_cfg": "Set train.iterations and train.evaluate_every",
+    "default_hooks": "Set train.log_every and train.checkpoint_every",
     "train_dataloader": "Set data.train, train.batch_size and data.workers",
     "val_dataloader": "Set data.val",
     "test_dataloader": "Set data.test",
@@ -40,15 +42,6 @@ UNSUPPORTED_KEYS = {
     **dict.fromkeys(("data_preprocessor", "efficient_conv_bn_eval", "runner_type"), "Remove it"),
 }
 OPTIM_WRAPPER_KEYS = ("type", "optimizer", "paramwise_cfg", "clip_grad", "dtype")
-# The loop does the work of these hooks: name -> its class, and the key that its interval sets.
-DEFAULT_HOOKS = {
-    "runtime_info": ("RuntimeInfoHook", None),
-    "timer": ("IterTimerHook", None),
-    "sampler_seed": ("DistSamplerSeedHook", None),
-    "param_scheduler": ("ParamSchedulerHook", None),
-    "logger": ("LoggerHook", "log_every"),
-    "checkpoint": ("CheckpointHook", "checkpoint_every"),
-}
 EMA_MOMENTUM = 0.0002  # the default of mmengine's EMAHook
 
 
@@ -67,19 +60,11 @@ def runner_settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
 
     So the model of a saved run opens whatever these keys hold.
     """
-    return _well_formed_settings(cfg)[0]
-
-
-def _well_formed_settings(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-    """Return mmengine's keys that can take effect, and what is wrong with each of the others."""
-    settings: dict[str, Any] = {}
-    problems = []
+    settings = {}
     for key in filter(cfg.get, RUNNER_KEYS):
-        try:
+        with suppress(ConfigError):
             settings[key] = _parse_setting(key, cfg[key])
-        except ConfigError as error:
-            problems.append(str(error))
-    return settings, problems
+    return settings
 
 
 def _parse_setting(key: str, value: Any) -> Any:
@@ -90,7 +75,11 @@ def _parse_setting(key: str, value: Any) -> Any:
     if key not in ("param_scheduler", "custom_hooks"):
         return value
     for index, node in enumerate(as_list(value)):
-        _check_entry(key, node, f"{key}[{index}]")
+        check_has_type(node, path := f"{key}[{index}]")
+        if node["type"] == "EMAHook":
+            _check_ema_hook(node, path)
+        elif key == "param_scheduler":
+            _check_scheduler(node, path)
     return as_list(value)
 
 
@@ -117,11 +106,6 @@ def train_overrides(settings: Mapping[str, Any]) -> dict[str, tuple[str, Any]]:
         overrides["amp"] = "optim_wrapper.type", True
     if settings.get("param_scheduler"):
         overrides["lr_factors"] = "param_scheduler", None
-    for name, hook in settings.get("default_hooks", {}).items():
-        key = DEFAULT_HOOKS.get(name, ("", None))[1] or ""
-        if key and (hook is None or "interval" in _as_dict(hook)):
-            interval = 0 if hook is None or hook["interval"] == -1 else hook["interval"]
-            overrides[key] = f"default_hooks.{name}", interval
     for hook in settings.get("custom_hooks", ()):
         if hook["type"] == "EMAHook":
             overrides["ema"] = "custom_hooks.EMAHook", 1 - hook.get("momentum", EMA_MOMENTUM)
@@ -179,9 +163,6 @@ def _remove_counterpart(cfg: dict[str, Any], key: str) -> None:
     elif key == "ema":
         hooks = as_list(cfg["custom_hooks"])
         cfg["custom_hooks"] = [hook for hook in hooks if _as_dict(hook).get("type") != "EMAHook"]
-    for name, (_, train_key) in DEFAULT_HOOKS.items():
-        if key == train_key:
-            del cfg["default_hooks"][name]
 
 
 def check_runner_keys(cfg: Mapping[str, Any]) -> None:
@@ -190,23 +171,11 @@ def check_runner_keys(cfg: Mapping[str, Any]) -> None:
     Raises:
         ConfigError: a setting is malformed, would be ignored, or conflicts with ``train``.
     """
-    settings, problems = _well_formed_settings(cfg)
-    if problems:
-        raise ConfigError(problems[0])
+    settings = {key: _parse_setting(key, cfg[key]) for key in filter(cfg.get, RUNNER_KEYS)}
     _check_optim_wrapper(settings.get("optim_wrapper", {}))
-    for name, hook in settings.get("default_hooks", {}).items():
-        _check_default_hook(name, hook, "param_scheduler" in settings)
     for key, (path, _) in train_overrides(settings).items():
         if _as_dict(cfg.get("train")).get(key):
             raise ConfigError(f"train.{key} and {path} set the same thing. Keep only one of them.")
-
-
-def _check_entry(key: str, node: Any, path: str) -> None:
-    check_has_type(node, path)
-    if node["type"] == "EMAHook":
-        _check_ema_hook(node, path)
-    elif key == "param_scheduler":
-        _check_scheduler(node, path)
 
 
 def check_has_type(node: Any, path: str) -> None:
@@ -268,25 +237,3 @@ def _check_ema_hook(node: Mapping[str, Any], path: str) -> None:
     momentum = node.get("momentum", EMA_MOMENTUM)
     if not isinstance(momentum, float) or not 0 < momentum < 1:
         raise ConfigError(f"{path}: momentum must be between 0 and 1, not {momentum!r}.")
-
-
-def _check_default_hook(name: str, hook: Any, has_scheduler: bool) -> None:
-    path = f"default_hooks.{name}"
-    check_keys({name: hook}, DEFAULT_HOOKS, "default_hooks")
-    class_name, train_key = DEFAULT_HOOKS[name]
-    if hook is None:
-        if name == "param_scheduler" and has_scheduler:
-            raise ConfigError(f"{path} is None, so param_scheduler has no effect. Remove both.")
-        return
-    if not isinstance(hook, Mapping) or hook.get("type", class_name) != class_name:
-        raise ConfigError(
-            f"{path} can only be dict(type='{class_name}'). List other hooks in custom_hooks."
-        )
-    by_epoch = {"logger": "log_metric_by_epoch", "checkpoint": "by_epoch"}.get(name)
-    check_keys(hook, ["type", "interval", by_epoch] if by_epoch else ["type"], path)
-    # mmengine's CheckpointHook counts epochs unless it is told otherwise
-    if train_key and hook.get(by_epoch, name == "checkpoint" and hook.get("interval", -1) != -1):
-        raise ConfigError(
-            f"{path} counts epochs, but training here has only iterations. Set {by_epoch}=False, "
-            "and give its interval in iterations."
-        )

@@ -26,8 +26,8 @@ from registry.training.engine.mmengine_classes import (
 
 # mmengine's class -> why it and its subclasses cannot run in our loop
 UNSUPPORTED_HOOKS = {
-    "CheckpointHook": "the loop writes the checkpoints. Set default_hooks.checkpoint.interval",
-    "LoggerHook": "the loop logs. Set default_hooks.logger.interval, and a visualizer",
+    "CheckpointHook": "the loop writes the checkpoints. Set train.checkpoint_every",
+    "LoggerHook": "the loop logs. Set train.log_every, and a visualizer",
     "EMAHook": "the loop keeps the average. Use dict(type='EMAHook', momentum=...) itself",
     "ParamSchedulerHook": "the loop steps the schedulers. Remove it",
     "DistSamplerSeedHook": "the loop seeds each item. Remove it",
@@ -72,8 +72,8 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
     if not is_ours or path.startswith("custom_hooks"):
         _check_supported(cls, name, path)
     arguments = {key: value for key, value in node.items() if key != "priority"}
-    if cls is EarlyStoppingHook and not node.get("rule"):  # mmengine guesses it from the name
-        arguments["rule"] = early_stopping.metric_rule(node.get("monitor"), cfg, path)
+    if cls is EarlyStoppingHook:  # mmengine would guess the rule from the name
+        arguments["rule"] = early_stopping.metric_rule(node, cfg, path)
     hook = (
         build(arguments, path, "hooks") if is_ours else build_class(MMENGINE_HOOKS, arguments, path)
     )
@@ -88,7 +88,6 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
                 f"'LOW', not {node['priority']!r}."
             ) from None
     if isinstance(hook, EarlyStoppingHook):
-        early_stopping.check_rule(hook, cfg, path)
         hook.strict = True  # a metric without data is then an error, not a warning
         hook.node = node
     return hook

@@ -10,47 +10,30 @@ from mmengine.hooks import EarlyStoppingHook
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.errors import ConfigError, did_you_mean
-from registry.findings import Finding, warn
 
 Node = Mapping[str, Any]
 
 
-def metric_rule(monitor: Any, cfg: Mapping[str, Any], path: str) -> str:
-    """Return ``greater`` or ``less``: the direction in which a metric of the config improves.
+def metric_rule(node: Node, cfg: Mapping[str, Any], path: str) -> str:
+    """Return ``greater`` or ``less``: the direction in which the metric of a hook improves.
 
     Raises:
-        ConfigError: the hook at ``path`` cannot monitor it.
+        ConfigError: the hook at ``path`` cannot monitor it, or has the other rule.
     """
     if parse_section(cfg, "data").val is None or not parse_section(cfg, "train").evaluate_every:
         raise ConfigError(f"{path}: early stopping needs data.val and train.evaluate_every.")
-    metrics = parse_section(cfg, "evaluate").metrics
-    if str(monitor) not in metrics:
-        hint = did_you_mean(str(monitor), metrics)
+    metrics, monitor = parse_section(cfg, "evaluate").metrics, str(node.get("monitor"))
+    if monitor not in metrics:
+        hint = did_you_mean(monitor, metrics)
         raise ConfigError(f"{path}: evaluate.metrics has no '{monitor}'.{hint}")
     metric = build(metrics[monitor], f"evaluate.metrics.{monitor}", "metrics")
-    return "greater" if metric.higher_is_better else "less"
-
-
-def check_rule(hook: EarlyStoppingHook, cfg: Mapping[str, Any], path: str) -> None:
-    """Warn if a hook prefers the worse score; raises as :func:`metric_rule` does."""
-    rule = metric_rule(hook.monitor, cfg, path)
-    if hook.rule != rule:
-        better = "higher" if rule == "greater" else "lower"
-        message = (
-            "{path}: rule='{given}' stops the run when it gets better, since a {better} '{metric}' "
-            "is better. Remove the rule, or set rule='{rule}'."
+    rule = "greater" if metric.higher_is_better else "less"
+    if node.get("rule") not in (None, rule):
+        raise ConfigError(
+            f"{path}: rule={node['rule']!r} would stop the run when '{monitor}' gets better. "
+            f"Remove the rule, or set rule='{rule}'."
         )
-        warn(
-            Finding(
-                "wrong_rule",
-                message,
-                path=path,
-                given=hook.rule,
-                better=better,
-                metric=hook.monitor,
-                rule=rule,
-            )
-        )
+    return rule
 
 
 def save_state(runner: Any) -> list[list[Any]]:

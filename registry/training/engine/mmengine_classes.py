@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,6 +9,7 @@ from mmengine.registry import Registry
 
 from registry.config.runner_keys import check_has_type
 from registry.errors import ConfigError, did_you_mean, format_error
+from registry.typecheck import get_arguments
 
 
 def registered_classes(registry: Registry) -> dict[str, Any]:
@@ -32,7 +32,7 @@ def find_class(registry: Registry, node: Any, path: str) -> Any:
         raise ConfigError(
             f"{path}: mmengine has no {registry.name} '{name}'.{did_you_mean(name, classes)}"
         )
-    known = _keyword_names(classes[name])
+    known = get_arguments(classes[name])
     for key in node:
         if key != "type" and known is not None and key not in known:
             raise ConfigError(f"{path}: {name} has no argument '{key}'.{did_you_mean(key, known)}")
@@ -50,15 +50,3 @@ def build_class(registry: Registry, node: Mapping[str, Any], path: str, *args: A
         return cls(*args, **{key: value for key, value in node.items() if key != "type"})
     except Exception as error:
         raise ConfigError(f"{path}: {node['type']}: {format_error(error)}") from error
-
-
-def _keyword_names(cls: Any) -> set[str] | None:
-    """Return a constructor's arguments, also those that it passes on; None if it takes any."""
-    names: set[str] = set()
-    for base in inspect.getmro(cls)[:-1] if inspect.isclass(cls) else ():
-        if "__init__" in vars(base):
-            parameters = list(inspect.signature(vars(base)["__init__"]).parameters.values())[1:]
-            names |= {p.name for p in parameters if p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD)}
-            if not any(p.kind is p.VAR_KEYWORD for p in parameters):
-                return names
-    return None

@@ -142,7 +142,6 @@ optim_wrapper = dict(
     optimizer=dict(type="AdamW", lr=0.5, weight_decay=0.1))
 param_scheduler = [dict(type="CosineAnnealingLR", by_epoch=False)]
 custom_hooks = [dict(type="EMAHook", momentum=0.25)]
-default_hooks = dict(logger=dict(interval=7))
 """
 
 

@@ -9,7 +9,7 @@ import pytest
 from mmengine.hooks import Hook
 
 import registry
-from components.diagnostics.schedule_notes import describe_early_end, describe_scheduler_end
+from components.diagnostics.schedule_notes import describe_early_end
 from registry import ConfigError, load_config
 from registry.io import checkpoint
 from registry.training.engine.custom_hooks import build_hooks
@@ -118,7 +118,7 @@ def test_a_stopped_run_goes_on_only_with_more_patience(tmp_path, capsys):
 def test_the_rule_of_early_stopping_is_that_of_its_metric(metric, right, wrong, tmp_path):
     cfg = load_config(child(tmp_path, STOPPING), {"evaluate.metrics.direct.type": metric})
     assert build_hooks(cfg)[0].rule == right
-    with pytest.warns(UserWarning, match=f"rule='{wrong}' stops the run when it gets better"):
+    with pytest.raises(ConfigError, match=f"rule='{wrong}' would stop the run"):
         build_hooks(load_config(cfg, {"custom_hooks.0.rule": wrong}))
 
 
@@ -149,19 +149,10 @@ def test_a_hook_sees_the_whole_run_after_resuming(tmp_path):
         ([[75, 1.0], [75, 0.1]], ""),
         ([[0, 0.0], [10, 1.0]], ""),
         ([[50, 1.0], [100, 0.1]], ""),
-        ({"type": "CosineAnnealingLR", "T_max": 40}, "ends at iteration 40, but the run at 100"),
-        ({"type": "PolyLR", "end": 400}, "ends at iteration 400, but the run at 100"),
-        ({"type": "MultiStepLR", "milestones": [5, 8]}, "ends at iteration 8"),
-        ({"type": "MultiStepLR", "milestones": [60, 80]}, ""),
-        ({"type": "CosineAnnealingLR", "begin": 10, "T_max": 90}, ""),
-        ({"type": "LinearLR", "start_factor": 0.01, "end": 5}, ""),
     ],
 )
 def test_a_schedule_that_does_not_fit_its_run_is_described(schedule, note):
-    if isinstance(schedule, dict):
-        text = describe_scheduler_end([schedule], 100)
-    else:
-        text = describe_early_end(schedule, 100)
+    text = describe_early_end(schedule, 100)
     assert note in (text or "")
     assert bool(note) == bool(text)
 
