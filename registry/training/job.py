@@ -40,6 +40,7 @@ from registry.training.engine.dashboards import Dashboards
 from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
 from registry.training.optim.optimizer import lr_factor
 from registry.training.resume_checks import check_resumable
+from registry.training.resume_settings import describe_changes
 from registry.training.step import TrainModule
 from registry.training.trial.dry_run_errors import explain_misfits
 
@@ -67,11 +68,11 @@ class Job:
         framing: how the training frames are made; see :mod:`registry.framing`.
         left_out: one line for each score that is skipped, with the reason.
         scored: whether any metric has data to be computed on.
-        init_notes: lines on what gets no weights from ``train.init``, and on the precisions.
+        init_notes: lines on what gets no weights from ``train.init``, on the settings that resuming
+            changes, and on the precisions.
         warnings: those of the trial step, for the log.
         data_descriptions: what it uses of each dataset, in words.
         data_warnings: those on data that do not suit the run, which its summary repeats.
-        lr_change_note: a line on how resuming changes the learning rate, if it does.
         progress: the hook that logs and prints progress.
         dashboards: the visualisation backends, which get losses, scores and panels.
         iteration: the number of iterations done, as of the last checkpoint.
@@ -111,15 +112,16 @@ class Job:
         self.runner_settings = runner_settings(cfg)
         self.dashboards = Dashboards(self.runner_settings.get("visualizer"), work_dir)
         self.state: dict[str, Any] | None = None  # of the checkpoint, until it is restored
-        self.lr_change_note = ""
         self.record = RunRecord(inferred=get_inferences(cfg))
         self.findings: list[Finding] = []
         if resume is not None:
             self.state = checkpoint.load(resume)
             self.record = read_run_record(self.state, resume.parent)
-            self.lr_change_note = check_resumable(self.state, resume, cfg, work_dir)
+            check_resumable(self.state, resume, cfg)
+            stored = json.loads(self.state["config"])
+            self.init_notes = describe_changes(cfg, stored, resume)
             self.settings = job_state.keep_global_batch_size(self.settings, self.state, resume)
-            if rows := json.loads(self.state["config"]).get(CREDITS_KEY):
+            if rows := stored.get(CREDITS_KEY):
                 self.cfg = {**cfg, CREDITS_KEY: rows}
         self.datasets = datasets or LazyDatasets(self.data)
         self.feature_cache = FeatureCache(log_rank_zero)

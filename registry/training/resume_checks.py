@@ -15,7 +15,7 @@ from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.migrations.training_state import migrate_optimizer
-from registry.training.optim.optimizer import build_optimizer, get_optimizer_config, lr_factor
+from registry.training.optim.optimizer import build_optimizer, get_optimizer_config
 
 # Keys of the train section that must not change when a run is resumed. Of muon, only
 # whether it is on matters: its factor is a learning rate, and those may change.
@@ -75,19 +75,13 @@ def relevant_values(cfg: Mapping[str, Any], *, whole_run: bool) -> dict[str, Any
     return dict(json.loads(json.dumps(values)))
 
 
-def check_resumable(
-    state: Mapping[str, Any], file: Path, cfg: Mapping[str, Any], work_dir: Path
-) -> str:
+def check_resumable(state: Mapping[str, Any], file: Path, cfg: Mapping[str, Any]) -> None:
     """Check that a run can resume from a checkpoint.
 
     Args:
         state: contents of the checkpoint.
         file: its path, for messages.
         cfg: resolved config of the run.
-        work_dir: folder of the run.
-
-    Returns:
-        A line on how the learning rate changes on resuming; empty if the schedule is the same.
 
     Raises:
         ConfigError: the checkpoint holds only weights, is past the end, or belongs to another run.
@@ -101,12 +95,7 @@ def check_resumable(
             "Raise train.iterations."
         )
     try:
-        saved_cfg = json.loads(state["config"])
-        changed = config_difference(saved_cfg, cfg, whole_run=False)
-        old_schedule = dict(saved_cfg.get("train") or {}).get("lr_factors", ())
-        new_schedule = dict(cfg.get("train") or {}).get("lr_factors", ())
-        old_factor = lr_factor(old_schedule, iteration)
-        new_factor = lr_factor(new_schedule, iteration)
+        changed = config_difference(json.loads(state["config"]), cfg, whole_run=False)
     except (TypeError, ValueError, LookupError, RecursionError) as error:
         raise ConfigError(f"{file} holds a config that cannot be read: {error}.") from error
     if changed:
@@ -114,43 +103,6 @@ def check_resumable(
             f"{file} was trained with a different {changed}. Resume with its own config "
             f"({file.with_name('config.json')}), or start a new run in another --work-dir."
         )
-    old_rates = _get_rates(saved_cfg)
-    changes = [
-        f"{name} was {old_rates[name]} up to iteration {iteration}, and is {rate} from there on"
-        for name, rate in _get_rates(cfg).items()
-        if rate != old_rates[name]
-    ]
-    if changes:
-        return (
-            f"{'; '.join(changes)}, before its schedule. {work_dir}/config.json now has the new one"
-        )
-    schedulers = [
-        as_list(runner_settings(config).get("param_scheduler")) for config in (saved_cfg, cfg)
-    ]
-    lengthened = dict(saved_cfg.get("train") or {}).get("iterations") != max_iters
-    if json.dumps(schedulers[0]) != json.dumps(schedulers[1]) or (
-        lengthened and any("end" not in node for node in schedulers[1])
-    ):
-        return (
-            f"param_scheduler or its end has changed; from iteration {iteration} on, the learning "
-            "rate is what the new schedule gives there"
-        )
-    if json.dumps(old_schedule) == json.dumps(new_schedule):
-        return ""
-    note = (
-        f"the schedule has changed: at iteration {iteration}, the learning rate is "
-        f"{100 * new_factor:.3g} % of train.lr"
-    )
-    return note if new_factor == old_factor else f"{note} instead of {100 * old_factor:.3g} %"
-
-
-def _get_rates(cfg: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the learning rate and Muon's multiple of it, by their names in messages."""
-    optimizer, train = get_optimizer_config(cfg), dict(cfg.get("train") or {})
-    return {
-        "the learning rate": optimizer.get("lr") or train.get("lr"),
-        "train.muon": None if optimizer else train.get("muon") or None,
-    }
 
 
 def check_optimizer_state(

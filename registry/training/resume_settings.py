@@ -72,13 +72,18 @@ def with_run_settings(cfg: dict[str, Any], work_dir: Path, resume: str | None) -
     except ConfigError:  # an option names a variable that only the user's file has
         unchanged = stored
     resumed = merge_changes(unchanged, asked, stored)
-    for code, message, other in (
-        ("run_settings", "this run keeps the settings in {file}: {differences}", cfg),
-        ("changed_settings", "this command changes the settings in {file}: {differences}", stored),
-    ):
-        if differences := _describe_differences(resumed, other):
-            log_rank_zero(Finding(code, message, "note", file=file, differences=differences))
+    if differences := _describe_differences(resumed, cfg):
+        message = "this run keeps the settings in {file}: {differences}"
+        log_rank_zero(Finding("run_settings", message, "note", file=file, differences=differences))
     return LoadedConfig(resumed, replace(record, variables=copy_variables(resumed)))
+
+
+def describe_changes(cfg: Config, stored: Config, file: Path) -> list[Finding]:
+    """Return a note if a run resumes with other settings than its checkpoint ``file`` has."""
+    if not (differences := _describe_differences(cfg, stored)):
+        return []
+    message = "this command changes the settings in {file}: {differences}"
+    return [Finding("changed_settings", message, "note", file=file, differences=differences)]
 
 
 def _find_shipped_base(file: Path) -> Path | None:

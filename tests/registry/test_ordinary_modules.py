@@ -99,7 +99,7 @@ def test_a_run_starts_from_another_and_says_if_it_resumes_at_another_rate(job, t
     longer = registry.load_config(job.cfg, {"train.iterations": 3, "train.lr": 0.5})
     registry.train(longer, tmp_path / "run", resume="auto")
     log = (tmp_path / "run/log.txt").read_text()
-    assert "the learning rate was 0.001 up to iteration 2, and is 0.5" in log
+    assert "train.lr is 0.5, not 0.001" in log
 
 
 @pytest.mark.slow
@@ -115,7 +115,7 @@ def test_muon_resumes_with_another_factor_but_cannot_be_switched_off(job, tmp_pa
         train(3, None)
     after = train(3, 1e-9).evaluated().encoder.layers[0].weight.detach()
     torch.testing.assert_close(after, before, atol=1e-8, rtol=0)
-    assert "train.muon was 5.0 up to iteration 2, and is 1e-09" in (folder / "log.txt").read_text()
+    assert "train.muon is 1e-09, not 5.0" in (folder / "log.txt").read_text()
 
 
 @pytest.mark.slow

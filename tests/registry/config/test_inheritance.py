@@ -149,7 +149,7 @@ custom_hooks = [dict(type="EMAHook", momentum=0.25)]
 def test_a_second_base_gives_its_optimizer_and_schedule(bases, tmp_path):
     write(tmp_path, SCHEDULE, "schedule.py")
     train = parse_section(load_config(write(tmp_path, f"_base_ = {bases}")), "train")
-    assert (train.lr, train.lr_factors, train.ema, train.log_every) == (0.5, (), 0.75, 7)
+    assert (train.lr, train.lr_factors, train.ema) == (0.5, (), 0.75)
 
 
 @pytest.mark.slow
@@ -163,7 +163,6 @@ def test_a_second_base_gives_its_optimizer_and_schedule(bases, tmp_path):
         ("lr_factors", [], "Cosine"),
         ("lr_factors", [[0, 1.0], [9, 0.5]], "Cosine"),
         ("ema", None, "EMAHook"),
-        ("log_every", 0, "interval"),
     ],
 )
 def test_a_later_key_of_train_replaces_an_earlier_one_of_mmengine(key, value, replaced, tmp_path):

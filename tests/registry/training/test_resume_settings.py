@@ -9,7 +9,7 @@ import registry
 import zoo
 from registry import ConfigError, load_config
 from registry.io import checkpoint
-from registry.training.resume_settings import with_run_settings
+from registry.training.resume_settings import describe_changes, with_run_settings
 from registry.training.runner import train
 
 CONFIG = "hourglass_puppets"
@@ -63,9 +63,10 @@ def test_what_a_child_writes_counts_like_an_option(run, tmp_path):
     assert resume(run, config=child) == load_config(CONFIG, OPTIONS | {"train.clip": 0.5})
 
 
-def test_a_change_is_named(run, capsys):
-    resume(run, OPTIONS | {"train.lr": 0.5})
-    assert capsys.readouterr().err.endswith("config.json: train.lr is 0.5, not 0.125\n")
+def test_a_change_is_named(run):
+    stored = load_config(run)
+    [note] = describe_changes(resume(run, OPTIONS | {"train.lr": 0.5}), stored, run / "last.pth")
+    assert note.endswith("last.pth: train.lr is 0.5, not 0.125")
 
 
 def test_an_option_that_has_overruled_a_child_still_does(tmp_path):

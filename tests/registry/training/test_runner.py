@@ -299,11 +299,10 @@ def test_more_iterations_are_kept_in_the_config_and_said(tmp_path):
     saved = json.loads((work / "config.json").read_text())["train"]
     assert (saved["iterations"], saved["lr_factors"]) == (8, [[2, 1.0], [8, 0.1]])
     log = (work / "log.txt").read_text()
-    # at iteration 4 of 8 a third of the way from 1 to 0.1; the run of 4 ended there
-    assert ("at iteration 4, the learning rate is 70 % of train.lr instead of 10 %") in log
+    assert "train.lr_factors is [[2, 1.0], [8, 0.1]], not" in log
     # and the run of 8 goes on from its own config.json without a word
     train(load_config(work / "config.json"), work, resume="auto")
-    assert (work / "log.txt").read_text().count("the schedule has changed") == 1
+    assert (work / "log.txt").read_text().count("this command changes the settings") == 1
 
 
 @pytest.mark.parametrize(
