@@ -15,7 +15,7 @@ from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupported_key_error
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import YAML_SUFFIXES, read_json
-from registry.config.variables import bound_names, find_unpinned_use
+from registry.config.variables import bound_names
 from registry.errors import ConfigError, did_you_mean, format_error
 from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square
@@ -163,7 +163,6 @@ def _evaluate(path: Path, variables: Mapping[str, Any], edits: list[Edit] | None
             raise ConfigError(f"--cfg-options: there is no key '{key}' in {path}.{hint}")
         if path.suffix.lower() in YAML_SUFFIXES and not file.bases and key not in MERGED_KEYS:
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(path, key))
-        _warn_of_loops(file, key)
     cfg = _evaluate_at_size(file, variables, edits)
     if path.parent == SHIPPED_CONFIG_DIR:
         return cfg
@@ -178,30 +177,14 @@ def _evaluate_at_size(
 ) -> dict[str, Any]:
     """Run a config; one that calculates with ``image_size`` takes a pair of equal sides only."""
     size: Any = variables.get("image_size")
-    if is_pair(size) and not _can_evaluate(file, variables):
-        square = {**variables, "image_size": size[0]}
-        if _can_evaluate(file, square):
-            require_square(size, f"{file.path} calculates with image_size, so it")
-            variables = square
-    return file.evaluate(variables, edits)
-
-
-def _can_evaluate(file: ConfigFile, variables: Mapping[str, Any]) -> bool:
     try:
-        file.evaluate(variables)
-    except (ConfigError, TypeError, ValueError):
-        return False
-    return True
-
-
-def _warn_of_loops(file: ConfigFile, variable: str) -> None:
-    for each in file.walk():
-        if line := find_unpinned_use(each.tree, variable):
-            message = (
-                "{file}: the loop in line {line} assigns '{variable}', so the option does not hold "
-                "inside it. Give the loop's variable another name."
-            )
-            warn(Finding("variable_in_loop", message, file=each.path, line=line, variable=variable))
+        return file.evaluate(variables, edits)
+    except ConfigError:
+        if not is_pair(size):
+            raise
+    cfg = file.evaluate({**variables, "image_size": size[0]}, edits)
+    require_square(size, f"{file.path} calculates with image_size, so it")
+    return cfg
 
 
 def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[str]) -> None:

@@ -57,7 +57,7 @@ class InitConfigResolver:
         """Return the resolved init configs by name.
 
         Args:
-            cfg: with its options applied. Files in its ``train.init`` are replaced by their names.
+            cfg: with its options applied.
             embedded: the ``origins`` that it already had.
             options: its options, of which some also apply to an init config.
             part_options: the options that a recipe passes to all its parts.
@@ -68,7 +68,6 @@ class InitConfigResolver:
         init_configs = {}
         for name, init_source in self._find_sources(cfg, embedded, options).items():
             original = read_with_data(self.data, self.source, {}, bool(self.chain))
-            _name_init_files(original, self.files)
             init_original = read_with_data(self.data, init_source, {}, True)
             edits = _edits_since_named(name, self.edits)
             base = original
@@ -109,7 +108,6 @@ class InitConfigResolver:
         if named is None:
             return dict(original), changes
         base = read_config(named, {})
-        _name_init_files(base, self.files)
         if self.data is not None:
             base["data"] = original["data"]
         last = self.edits[-1].before
@@ -122,9 +120,8 @@ class InitConfigResolver:
     ) -> dict[str, Source]:
         """Return the source of each init config; a name without one must be a finished run."""
         folders = [file.parent for file in self.files]
-        known = {**embedded, **_name_init_files(cfg, self.files)}
         sources = {
-            name: known.get(name, find_init_config(name, folders) if self.files else None)
+            name: embedded.get(name, find_init_config(name, folders) if self.files else None)
             for name in init_from.init_config_names(cfg)
         }
         _check_init_options(options, sources)
@@ -142,50 +139,12 @@ class InitConfigResolver:
             raise ConfigError(f"train.init: {name}, which is trained first: {error}") from error
 
 
-def _name_init_files(cfg: dict[str, Any], files: Sequence[Path]) -> dict[str, Path]:
-    """Replace each config file in ``train.init`` by its name, in place; return name -> file.
-
-    Args:
-        cfg: a config.
-        files: its file and its bases; empty for a saved config, which must not execute a file.
-
-    Raises:
-        ConfigError: two configs have the same name, and so would share a run's folder.
-    """
-    if not files:
-        return {}
-    folders = [file.parent for file in files]
-    taken = {name: find_init_config(name, folders) for name in init_from.init_config_names(cfg)}
-    taken[files[0].stem] = files[0]
-    found = {}
-    for part, reference in init_from.get_init_mapping(cfg).items():
-        source, _ = init_from.split_reference(reference)
-        if not source.endswith(CONFIG_SUFFIXES):
-            continue
-        path = Path(source).expanduser()
-        candidates = (folder / path for folder in (*folders, Path(), SHIPPED_CONFIG_DIR))
-        file = next(filter(Path.is_file, candidates), None)
-        if file is None:  # it may be the name of a run
-            continue
-        other = taken.setdefault(file.stem, file)
-        is_unique = other is not None and other.resolve() == file.resolve()
-        if not is_unique or not init_from.PLAIN_NAME.fullmatch(file.stem):
-            raise ConfigError(
-                f"train.init: the run of {file} cannot be called '{file.stem}'. Give the file a "
-                "name of letters, digits and underscores that no other config of this run has."
-            )
-        found[file.stem] = file
-        cfg["train"]["init"][part] = file.stem + reference.removeprefix(source)
-    return found
-
-
 def _edits_since_named(name: str, edits: Sequence[Edit]) -> list[Edit]:
     """Return the edits that came after the last one that put an init config in ``train.init``."""
     later: list[Edit] = []
     for edit in edits:
         values = (str(v) for key, v in edit.written.items() if key.startswith("train.init."))
-        sources = [init_from.split_reference(value)[0] for value in values]
-        is_named = any(name in (source, Path(source).stem) for source in sources)
+        is_named = any(init_from.split_reference(value)[0] == name for value in values)
         later = [] if is_named else [*later, edit]
     return later
 

@@ -5,19 +5,15 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeAlias
 
 import yaml
 from mmengine.config import Config
 
-from registry.config.edits import walk
-from registry.config.files import is_resolved, used_variables
 from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import locate_config
-from registry.config.sections import parse_section
-from registry.findings import Finding
 from registry.type_aliases import PathLike
 
 ConfigRef: TypeAlias = PathLike | Mapping[str, Any] | Config
@@ -84,36 +80,6 @@ def source_file(ref: ConfigRef) -> Path | None:
 def copy_variables(cfg: Mapping[str, Any]) -> dict[str, Any]:
     """Return the top-level values of a config that are not sections."""
     return {key: deepcopy(cfg[key]) for key in cfg if key not in (*MERGED_KEYS, "origins")}
-
-
-def describe_ignored_variables(cfg: Mapping[str, Any]) -> list[Finding]:
-    """Return a note on each variable that has no effect, and differs from all settings of its name.
-
-    A variable counts only if the config has a file to run again, and that file reads it.
-    """
-    message = (
-        "{name} is {value}, but {key} is {used}, and only that counts. Set that key; a variable "
-        "has an effect only in a .py config that reads it, and not in a saved one or a plain dict."
-    )
-    file = source_file(cfg)
-    is_code = file is not None and not is_resolved(file) and file.is_file()
-    read = used_variables(file) if file and is_code else set()
-    sections = {key: cfg[key] for key in ("model", "losses", "data") if key in cfg}
-    train = parse_section(cfg, "train")
-    sections["train"] = {each.name: getattr(train, each.name) for each in fields(train)}
-    settings = dict(walk(sections))
-    notes = []
-    for name, value in copy_variables(cfg).items():
-        uses = {key: used for key, used in settings.items() if key.endswith(f".{name}")}
-        is_ignored = name not in read and isinstance(value, (int, float))
-        if is_ignored and uses and value not in uses.values():
-            key, used = next(iter(uses.items()))
-            notes.append(
-                Finding(
-                    "ignored_variable", message, "note", name=name, value=value, key=key, used=used
-                )
-            )
-    return notes
 
 
 def merge_changes(base: Any, first: Any, second: Any) -> Any:

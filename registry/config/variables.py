@@ -54,18 +54,3 @@ def _pin_in_blocks(node: Any, pins: Sequence[ast.stmt]) -> Any:
                 block += [_pin_in_blocks(statement, pins), *pins]
             setattr(node, field, block)
     return node
-
-
-def find_unpinned_use(tree: ast.AST, name: str) -> int | None:
-    """Return the line of a loop that assigns a variable and uses it for something else, if any."""
-    for node in ast.iter_child_nodes(tree):
-        if name not in bound_names(node):
-            continue
-        if isinstance(node, LOOPS):
-            uses = [statement for statement in node.body if name not in bound_names(statement)]
-            nodes = (each for statement in uses for each in ast.walk(statement))
-            if any(isinstance(each, ast.Name) and each.id == name for each in nodes):
-                return node.lineno
-        if line := find_unpinned_use(node, name):
-            return line
-    return None

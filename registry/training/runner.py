@@ -15,7 +15,7 @@ from mmengine.hooks import Hook
 
 from registry.build import build
 from registry.config.files import is_resolved
-from registry.config.loaded import describe_ignored_variables, get_load_record, source_file
+from registry.config.loaded import get_load_record
 from registry.config.loader import load_config
 from registry.config.locations import SHIPPED_CONFIG_DIR
 from registry.config.runner_keys import check_runner_keys
@@ -100,10 +100,6 @@ def train_and_evaluate(
     init_root = init_root or work_dir.parent
     stage = Stage(resolved, work_dir, init_root, parse_resume(resume), command=command, draws=True)
     stage.name = _name_config(source or cfg)
-    is_derived = source and not source_file(resolved)  # the library has changed a user's config
-    if command == "train" and not is_derived and not (work_dir / "last.pth").exists():
-        for note in describe_ignored_variables(resolved):
-            stage.say(note)
     with training_context(work_dir, launcher, device) as cleanup:
         job = _run(stage, launcher, find_weights, cleanup)
         summary = build({"type": "hooks/summary"}, "train")

@@ -55,12 +55,6 @@ def test_a_list_that_the_file_extends_is_extended_once_or_replaced():
         assert cfg["edges"] == cfg["model"]["rasterizer"]["edges"] == edges
 
 
-def test_a_loop_that_uses_its_own_value_is_named():
-    file = child("mine.py", "imm_puppets", f"for width in [32]:\n    {MODEL}")
-    with pytest.warns(UserWarning, match="the loop in line 2 assigns 'width'"):
-        load_config(file, {"width": 24})
-
-
 def test_another_type_inherits_only_the_arguments_that_it_takes():
     base = "keypointgan_puppets"
     for cfg in (
@@ -111,23 +105,6 @@ def test_brackets_make_a_list_unless_they_are_in_quotes(word, expected):
         value = value[key]
     assert value == expected
     assert type(value) is type(expected)
-
-
-@pytest.mark.parametrize("reference", ["mine.py", "./mine.py", "configs/mine.py"])
-def test_an_init_config_can_be_given_as_a_file(reference):
-    child("configs/mine.py", "imm_puppets")
-    text = "train = dict(init=dict(encoder='{}:encoder'))"
-    options = {"model.encoder.width": 4}
-    by_name = load_config(child("configs/a.py", "imm_puppets", text.format("mine")), options)
-    by_file = load_config(child("configs/b.py", "imm_puppets", text.format(reference)), options)
-    assert by_file == by_name
-    assert by_file["origins"]["mine"]["model"]["encoder"]["width"] == 4
-
-
-def test_two_init_configs_cannot_share_a_name():
-    init = {part: child(f"{part}/mine.py", "imm_puppets") for part in ("encoder", "decoder")}
-    with pytest.raises(ConfigError, match="cannot be called 'mine'"):
-        load_config("imm_puppets", {"train.init": init})
 
 
 def test_a_saved_config_runs_no_init_file():

@@ -13,7 +13,6 @@ import yaml
 from mmengine.config import Config
 
 from registry import ENCODERS, load_config
-from registry.config.loaded import describe_ignored_variables
 
 
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, load_config])
@@ -44,16 +43,6 @@ def test_it_is_stored_like_a_dict(tmp_path):
     assert Config(cfg).to_dict() == cfg
     torch.save({"config": cfg}, tmp_path / "own.pth")
     assert torch.load(tmp_path / "own.pth", weights_only=True) == {"config": cfg}
-
-
-def test_a_variable_that_can_no_longer_apply_is_named():
-    cfg = load_config("thewlis_photos")
-    assert not describe_ignored_variables(cfg)
-    [note] = describe_ignored_variables({**cfg, "num_landmarks": 10})
-    assert note.startswith("num_landmarks is 10, but model.encoder.num_landmarks is 30")
-    cfg |= {"seed": 4, "num_landmarks": 10}
-    [note] = describe_ignored_variables(load_config(cfg))
-    assert note.startswith("seed is 4, but train.seed is 0")
 
 
 @pytest.mark.slow
