@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
-from weakref import WeakKeyDictionary
 
 from registry.build import find_role
 from registry.composition.completion import connect, make_draft, run_model, without_trace
@@ -47,11 +46,10 @@ def try_alternatives(
     current = get_node(cfg, path)["type"]
     parent, _, slot = path.rpartition(".")
     built: dict[str, Any] = {}
-    shared = {"built": built, "outputs": WeakKeyDictionary()}  # so that each neighbour runs once
     for name in find_role(current, path).names():
         if name == current:
             continue
-        draft = make_draft(cfg, image_size, written=frozenset(), new={path}, **shared)
+        draft = make_draft(cfg, image_size, written=frozenset(), new={path}, built=built)
         get_node(draft.cfg, parent)[slot] = {"type": name}
         needs: tuple[str, ...] = ()
         problem = ""

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import inspect
 import json
-from collections.abc import Mapping, MutableMapping, Set
+from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
 from inspect import Parameter
 from typing import Any
-from weakref import WeakKeyDictionary
 
 from registry.build import build_to_fill, get_slot, is_component, is_setting, resolve
 from registry.composition.inferences import Inference, inference
@@ -33,7 +32,6 @@ class Draft:
         inferences: one for each change.
         model: the built pipeline whose parts to use; None builds each part anew.
         built: parts by their config, which drafts of one model can share.
-        outputs: what each built part has given, by the shapes of its inputs; shared likewise.
         failure: the error that has stopped the work; empty if there was none.
     """
 
@@ -46,7 +44,6 @@ class Draft:
     inferences: list[Inference] = field(default_factory=list)
     model: Any = None
     built: dict[str, Any] = field(default_factory=dict)
-    outputs: MutableMapping[Any, dict[str, Any]] = field(default_factory=WeakKeyDictionary)
     failure: str = ""
 
     def get_class(self, path: str) -> Any:

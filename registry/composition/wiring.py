@@ -91,11 +91,8 @@ class Wiring:
         for port in self.reads(slot).values():
             self._check(slot, port)
         part = self.draft.build(self.key(slot))
-        outputs = self.draft.outputs.setdefault(part, {})
         try:
-            if (form := _describe_form(inputs)) not in outputs:
-                outputs[form] = part(*inputs)
-            return outputs[form]
+            return part(*inputs)
         except MissingFieldError as error:
             owner = re.split(r"\W", str(error))[0].lower()
             raise self.misfit(slot, owner, str(error).partition(". Add")[0]) from error
@@ -210,14 +207,3 @@ def _flatten(name: str, value: Any) -> Iterator[tuple[str, Any]]:
         value = {field.name: getattr(value, field.name) for field in fields(value)}
     for key, inner in value.items() if isinstance(value, Mapping) else ():
         yield from _flatten(f"{name}.{key}", inner)
-
-
-def _describe_form(value: Any) -> str:
-    """Return a text that two inputs share if they differ only in the values of their tensors."""
-    if isinstance(value, Tensor):
-        return f"{value.dtype}{tuple(value.shape)}"
-    if isinstance(value, (tuple, list)):
-        return str([_describe_form(item) for item in value])
-    if is_dataclass(value):
-        value = {field.name: getattr(value, field.name) for field in fields(value)}
-    return _describe_form(list(value.items())) if isinstance(value, Mapping) else repr(value)
