@@ -15,7 +15,7 @@ from registry.composition.misfit import get_node
 from registry.composition.published import build_as_published, find_training_parts
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding
-from registry.optional_methods import accepts, find_method
+from registry.optional_methods import find_method
 from registry.typecheck import is_shipped
 
 # The methods through which parts learn from the training data before the first step.
@@ -63,7 +63,8 @@ def describe_model(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> lis
     # a model that fails even with all its parts may only lack its preparation
     with suppress(Exception), without_trace():
         notes += _describe_seen_states(pipeline, cfg)
-        notes += _describe_landmarks(pipeline, cfg, images)
+        if warning := describe_wrong_count(cfg, pipeline.predict(images).landmarks.xy.shape[1]):
+            notes.append(warning)
         notes += _describe_unpublishable(pipeline, cfg, images)
     return notes
 
@@ -85,38 +86,6 @@ def _describe_seen_states(pipeline: Any, cfg: Mapping[str, Any]) -> Iterator[str
                 "Unless it predicts them from the given frames alone, write infer."
             )
             yield Finding("scores_seen_states", message, name=name)
-
-
-def _describe_landmarks(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> Iterator[str]:
-    """Yield warnings if ``predict`` finds other landmarks in images (B, 3, H, W) than was meant."""
-    finder = getattr(pipeline, "find_landmarks", None)
-    is_overridden = _is_own(finder) and accepts(finder, images) and not _is_own(pipeline.predict)
-    if is_overridden and not _is_called_by_predict(pipeline, images):
-        message = (
-            "{pipeline}.find_landmarks has no effect on predict, since the base class finds the "
-            "landmarks by itself. Replace the encoder or the bottleneck, or derive from "
-            "BasePipeline."
-        )
-        yield Finding("unused_method", message, pipeline=type(pipeline).__name__)
-    landmarks = pipeline.predict(images).landmarks
-    if warning := describe_wrong_count(cfg, landmarks.xy.shape[1]):
-        yield warning
-
-
-def _is_called_by_predict(pipeline: Any, images: Tensor) -> bool:
-    finder = pipeline.find_landmarks
-    calls = []
-
-    def watched(*args: Any, **kwargs: Any) -> Any:
-        calls.append(args)
-        return finder(*args, **kwargs)
-
-    pipeline.find_landmarks = watched
-    try:
-        pipeline.predict(images)
-    finally:
-        del pipeline.find_landmarks
-    return bool(calls)
 
 
 def _describe_unpublishable(pipeline: Any, cfg: Mapping[str, Any], images: Tensor) -> Iterator[str]:

@@ -11,10 +11,8 @@ from contextvars import ContextVar
 from functools import cache
 
 import torch
-import torch.nn.functional as F
 
 from registry.errors import ConfigError, first_line
-from registry.findings import Finding
 from registry.runtime.progress import write_line
 from registry.wording import format_count
 
@@ -60,8 +58,6 @@ def select_device(name: str | torch.device | None = None) -> torch.device:
             check_gpu(device)
     if device.type == "mps" and not torch.backends.mps.is_available():
         raise ConfigError("--device mps: MPS is not available on this machine. Use --device cpu.")
-    if device.type == "mps":
-        _check_mps()
     return device
 
 
@@ -98,33 +94,6 @@ def _is_one_of_several() -> bool:
     Each checks its own GPU once it knows its rank. None may fall back to the CPU on its own.
     """
     return any(os.environ.get(name, "1") != "1" for name in WORLD_SIZE_VARIABLES)
-
-
-@cache
-def _check_mps() -> None:
-    """Say once if torch lacks operations on MPS. Many models need none of them, so go on."""
-    try:
-        _probe_operators(torch.device("mps"))
-    except RuntimeError as error:
-        message = (
-            "torch {version} lacks an operation on MPS that many models and `fit` need ({reason}). "
-            "If this one fails, install torch 2.14 or newer, or use the CPU."
-        )
-        reason = first_line(error).partition(". ")[0]
-        write_line(Finding("old_mps", message, version=torch.__version__, reason=reason))
-
-
-def _probe_operators(device: torch.device) -> None:
-    """Run the operations that MPS gained last: two warps with their gradients, and a solver."""
-    with torch.inference_mode(False), torch.enable_grad(), warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # of torch's fallback to the CPU
-        image = torch.zeros(1, 2, 2, 2, dtype=torch.float32, device=device, requires_grad=True)
-        grid = torch.zeros_like(image, requires_grad=True)
-        for mode in ("bilinear", "bicubic"):
-            warped = F.grid_sample(image, grid, mode, "border", align_corners=False)  # noqa: TID251
-            torch.autograd.grad(warped.sum(), (image, grid))
-        identity = torch.eye(2, dtype=torch.float32, device=device)
-        torch.linalg.solve(identity, identity)
 
 
 @cache

@@ -13,7 +13,6 @@ from torch import nn
 import registry
 import zoo
 from components.base_pipeline import BasePipeline, RenderingPipeline, critic_scores
-from components.pipelines.ensemble import Ensemble
 from components.wiring.connections import connect_detector
 from registry import ConfigError, load_config
 from registry.config.sections import parse_section
@@ -296,16 +295,6 @@ def test_unused_parameters_are_found_for_distributed_training(configure):
     for cls, expected in ((Taught, False), (Idle, True)):
         cfg = configure(cls, teacher=ENCODER)
         assert has_unused_parameters(cfg, LazyDatasets(parse_section(cfg, "data"))) is expected
-
-
-def test_the_trial_warns_of_a_find_landmarks_that_is_never_called(configure):
-    class Mirrored(Ensemble):
-        def find_landmarks(self, images):
-            return super().find_landmarks(images.flip(-1))
-
-    with pytest.warns(UserWarning, match="Mirrored.find_landmarks has no effect on predict"):
-        dry_run(configure(Mirrored))
-    assert dry_run(configure(Restless)) == []
 
 
 def test_find_landmarks_works_at_the_size_that_predict_uses():

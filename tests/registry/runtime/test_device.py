@@ -199,18 +199,3 @@ def test_peak_memory_is_unknown_without_resource(monkeypatch):
     steps.device = "cpu"
     steps._idle_memory = steps._peak_memory()
     assert steps.peak() == {"bytes": None}
-
-
-@pytest.mark.parametrize("is_old", [False, True])
-def test_an_old_torch_on_mps_is_named_once(is_old, apple_silicon, monkeypatch, capsys):
-    def refuse(*_, **__):
-        raise RuntimeError("MPS: Unsupported Border padding mode")
-
-    probe = device._probe_operators
-    monkeypatch.setattr(device, "_probe_operators", lambda _: probe(torch.device("cpu")))
-    if is_old:
-        monkeypatch.setattr(torch.nn.functional, "grid_sample", refuse)
-    device._check_mps.cache_clear()
-    with torch.inference_mode():
-        assert select_device("mps") == select_device("mps") == torch.device("mps")
-    assert capsys.readouterr().err.count("install torch 2.14") == is_old
