@@ -15,7 +15,6 @@ from components.rendering.animation import RenderingMixin, as_renders
 from components.rendering.select_limbs import select_limbs
 from components.training.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.training.gan_single_backward import critic_scores, frozen_call
-from components.wiring.connect_critics import connect_critics
 from components.wiring.connections import FEATURES, connect_detector, connect_rasterizer
 from registry.build import get_slots
 from registry.composition.published import lacks_training_parts
@@ -135,7 +134,6 @@ class BasePipeline(nn.Module):
             _, landmarks = connect_detector(wiring, needs)
             if "drawn" in own_ports and wiring.get_class("rasterizer"):
                 connect_rasterizer(wiring, landmarks)
-        connect_critics(wiring)
 
     connect_parts: Any = _connect_parts
 

@@ -12,14 +12,14 @@ from torch import nn
 
 import registry
 import zoo
-from components.base_pipeline import BasePipeline, RenderingPipeline, critic_scores
+from components.base_pipeline import BasePipeline, RenderingPipeline
 from components.wiring.connections import connect_detector
 from registry import ConfigError, load_config
 from registry.config.sections import parse_section
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import LazyDatasets, sample_fixed
 from registry.ports import Port
-from registry.protocols import Bottleneck, Critic, Encoder, Rasterizer
+from registry.protocols import Bottleneck, Encoder
 from registry.training.runner import train
 from registry.training.trial.dry_run import dry_run, has_unused_parameters
 
@@ -301,40 +301,6 @@ def test_find_landmarks_works_at_the_size_that_predict_uses():
     model = registry.build(load_config("fomm_video_warp")["model"]).eval()
     images = torch.rand(1, 3, 2 * model.working_size, 2 * model.working_size)
     assert torch.equal(model.find_landmarks(images).xy, model.predict(images).landmarks.xy)
-
-
-class Judged(Plain):
-    def __init__(
-        self,
-        *,
-        encoder: Encoder,
-        bottleneck: Bottleneck,
-        rasterizer: Rasterizer,
-        of_poses: Critic | None,
-        of_images: Critic | None,
-    ):
-        super().__init__(encoder=encoder, bottleneck=bottleneck)
-        self.rasterizer = rasterizer
-        self.of_poses = of_poses
-        self.of_images = of_images
-
-    def forward(self, batch):
-        drawn = self.rasterizer(self.find_landmarks(batch.driving))
-        pairs = torch.cat((batch.source, drawn), dim=1)
-        extra = {"images": critic_scores(self.of_images, pairs, pairs)}
-        extra["poses"] = critic_scores(self.of_poses, drawn[:, :2], drawn[:, :2])
-        return Outputs(extra=extra)
-
-
-def test_each_critic_is_sized_for_what_forward_gives_it(configure, tmp_path):
-    critics = dict(
-        of_poses=dict(type="critics/pix2pix", width=2, scales=1),
-        of_images=dict(type="critics/multiscale_patch", width=2),
-    )
-    model = load_file(configure(Judged, rasterizer=RASTERIZER, **critics), tmp_path)["model"]
-    assert model["of_poses"]["in_channels"] == 2
-    assert model["of_images"]["in_channels"] == 3 + NUM_LANDMARKS
-    assert model["of_images"]["scales"] == 1
 
 
 class Refining(Plain):
