@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from registry.build import is_component
+from registry.composition.misfit import get_node
 
 
 def describe_owner(cfg: Mapping[str, Any], path: str) -> str:
@@ -34,12 +35,6 @@ def find_failing_component(
 
 def describe_component(cfg: Any, path: str) -> str | None:
     """Return ``model.encoder (encoders/unet)`` for a module's path; None if not in the config."""
-    node, keys = cfg, path.replace("pipeline", "model", 1).split(".")
-    for key in keys:
-        if isinstance(node, (list, tuple)) and key.isdigit() and int(key) < len(node):
-            node = node[int(key)]
-        elif isinstance(node, Mapping) and key in node:
-            node = node[key]
-        else:
-            return None
-    return f"{'.'.join(keys)} ({node['type']})" if is_component(node) else None
+    key = path.replace("pipeline", "model", 1)
+    node = get_node(cfg, key)
+    return f"{key} ({node['type']})" if is_component(node) else None

@@ -7,6 +7,8 @@ from contextlib import suppress
 from typing import Any
 
 from registry.build import resolve
+from registry.composition.misfit import get_node
+from registry.config.edits import walk
 from registry.errors import ConfigError
 from registry.image_size import (
     RESIZE_ARGUMENTS,
@@ -116,10 +118,7 @@ def _find_sizes(cfg: Mapping[str, Any]) -> tuple[dict[str, ImageSize], list[Imag
     sizes = {}
     foreign_pairs = []
     for section in IMAGE_SECTIONS:
-        node: Any = cfg
-        for key in section.split("."):
-            node = node.get(key) or {}
-        for path, cls, arguments in _iter_nodes(node, section):
+        for path, cls, arguments in _iter_nodes(get_node(cfg, section), section):
             if (size := _parse_size(arguments.get("image_size"))) is None:
                 continue
             if is_pair(arguments["image_size"]) and not (cls and is_shipped(cls)):
@@ -135,19 +134,16 @@ def _parse_size(value: Any) -> ImageSize | None:
     return as_size(value) if is_size else None
 
 
-def _iter_nodes(node: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+def _iter_nodes(root: Any, key: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """Yield the path of each dict, its class or None, and its values with that class's defaults."""
-    if isinstance(node, (list, tuple)):
-        for i, child in enumerate(node):
-            yield from _iter_nodes(child, f"{path}[{i}]")
-    elif isinstance(node, Mapping):
+    for path, node in walk({key: root}):
+        if not isinstance(node, Mapping):
+            continue
         cls = None
         # a side needs no class to be understood, and looking one up imports its module
         if "type" in node and type(node.get("image_size")) is not int:
             with suppress(ConfigError):  # not installed; building it will raise this error
                 cls = resolve(node["type"], path)
         parameters = (cls and get_arguments(cls)) or {}
-        defaults = {key: parameter.default for key, parameter in parameters.items()}
+        defaults = {name: parameter.default for name, parameter in parameters.items()}
         yield path, cls, {**defaults, **node}
-        for key, child in node.items():
-            yield from _iter_nodes(child, f"{path}.{key}")

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
-from registry.io.provenance import check_unchanged, digest_files
+from registry.errors import ConfigError
+from registry.framing import unwrap_dataset
+from registry.io.provenance import check_unchanged, digest_files, read_record
 from registry.runtime import shell
 
 
@@ -16,10 +20,7 @@ def digest_training_data(
     """Return digests of the files of ``data.train`` and ``data.prior``, or of other splits."""
     digests, results = {}, work_dir.absolute()
     for name in splits:
-        dataset = datasets(name)
-        while hasattr(dataset, "frame_dataset"):
-            dataset = dataset.frame_dataset
-        files = getattr(dataset, "source_files", ())
+        files = getattr(unwrap_dataset(datasets(name)), "source_files", ())
         # A folder of images may hold the run, whose panels are no input.
         files = [f for f in files if f.suffix != ".png" or not f.absolute().is_relative_to(results)]
         if files:
@@ -42,3 +43,13 @@ def check_training_data(datasets: LazyDatasets, work_dir: Path, command: str) ->
         )
         check_unchanged(work_dir, inputs, advice if command == "train" else "Give another --out.")
     return inputs
+
+
+def check_finished_run(cfg: Mapping[str, Any], folder: Path, advice: str) -> None:
+    """Raise ConfigError, with this advice, if a config's data differ from those of its run."""
+    if read_record(folder).get("inputs"):
+        try:
+            inputs = digest_training_data(LazyDatasets(parse_section(cfg, "data")), folder)
+        except (ConfigError, OSError):  # a finished run is of use without its data
+            return
+        check_unchanged(folder, inputs, advice)

@@ -24,6 +24,7 @@ from torch import Tensor
 from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 
 from registry.build import build
+from registry.config.edits import walk
 from registry.config.sections import Data
 from registry.contract import Batch
 from registry.data.deferred_images import DeferredImages, identify_rows
@@ -302,22 +303,15 @@ class LazyDatasets:
         node = getattr(self.data, name)
         if not node:
             return f"the config has no data.{name}"
-        paths = list(_iter_paths(node)) if name in self.data.optional else []
-        if not paths or any(Path(path).exists() for path in paths):
+        values = (value for key, value in walk(node, ".") if not key.endswith(".type"))
+        paths = [value for value in values if isinstance(value, str) and "/" in value]
+        if (
+            name not in self.data.optional
+            or not paths
+            or any(Path(path).exists() for path in paths)
+        ):
             return ""
         return f"there is no {' and no '.join(paths)} (data.{name})"
-
-
-def _iter_paths(node: Any) -> Iterator[str]:
-    """Yield the files and folders that a dataset names: strings with a slash, except types."""
-    if isinstance(node, Mapping):
-        for key, value in node.items():
-            yield from _iter_paths(value if key != "type" else None)
-    elif isinstance(node, (list, tuple)):
-        for value in node:
-            yield from _iter_paths(value)
-    elif isinstance(node, str) and "/" in node:
-        yield node
 
 
 class Loader(DataLoader[dict[str, Any]]):

@@ -11,7 +11,7 @@ from typing import Any
 from registry.errors import ConfigError
 from registry.findings import Finding, show
 from registry.framing import FRAMING_KEY, Framing
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.io.provenance import RELEASE
 from registry.migrations import runs
 from registry.typecheck import check_arguments
@@ -56,8 +56,7 @@ class RunRecord:
         if file.exists() and _read_own_file(file) is None:
             show(Finding("file_kept", KEPT, "note", file=file))
             return
-        with atomic_write(file) as temporary:
-            temporary.write_text(f"{self.to_json()}\n", encoding="utf-8")
+        write_json(file, asdict(self))
 
 
 def read_run_record(state: Mapping[str, Any], folder: Path) -> RunRecord:

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import socket
-import struct
 import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import ip_address
-from pathlib import Path
 
-SIOCGIFADDR = 0x8915  # Linux's request for the IPv4 address of an interface
-IPV4_BYTES = slice(20, 24)  # where its answer, a struct ifreq, has that address
-IPV6_TABLE = Path("/proc/net/if_inet6")
 RETRY_SECONDS = 0.2
 CONNECT_SECONDS = 5.0
 
@@ -62,19 +57,9 @@ def choose_interface(addresses: Sequence[str], rank: int, port: int) -> str | No
 
 def find_interface(address: str) -> str | None:
     """Return the name of the interface that has an address; None outside Linux."""
-    if sys.platform != "linux":
-        return None
-    import fcntl
+    import psutil
 
-    packed = ip_address(address).packed
-    for _, name in socket.if_nameindex():
-        with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            answer = fcntl.ioctl(probe, SIOCGIFADDR, struct.pack("256s", name.encode()))
-            if answer[IPV4_BYTES] == packed:
-                return name
-    with suppress(OSError):
-        for line in IPV6_TABLE.read_text(encoding="utf-8").splitlines():
-            digits, *_, name = line.split()
-            if digits == packed.hex():
-                return name
+    for name, own in psutil.net_if_addrs().items() if sys.platform == "linux" else ():
+        if any(each.address.partition("%")[0] == address for each in own):  # IPv6 adds its scope
+            return str(name)
     return None

@@ -8,12 +8,11 @@ from typing import Any
 
 import torch
 
-from registry.build import build, get_slots
 from registry.composition.pipeline_checks import has_default_infer
+from registry.composition.published import build_as_published
 from registry.contract import Batch, CriticScores, Outputs, has_field
 from registry.field_checks import UNDECLARED
 from registry.optional_methods import find_method
-from registry.protocols import Critic, Prior
 from registry.testing.assertions import check_step, map_floats, require, tensors_equal
 
 log = logging.getLogger(__name__)
@@ -69,13 +68,7 @@ def check_pipeline(node: Any, pipeline: Any, batch: Batch) -> None:
             close = torch.allclose(outputs.landmarks.xy[:1], single.landmarks.xy, atol=1e-4)
             require(close, f"{name}: a prediction depends on the other images of the batch")
         with check_step(name, "as a loaded model"), torch.no_grad():
-            _check_loaded(_without_training_parts(node, type(pipeline)).eval(), batch)
-
-
-def _without_training_parts(node: Any, cls: Any) -> Any:
-    """Build a pipeline as a package does, in which critics and ``training_only`` parts are None."""
-    critics = [key for key, slot in get_slots(cls).items() if set(slot) <= {Critic, Prior}]
-    return build({**node, **dict.fromkeys((*critics, *cls.training_only))}, "without its critics")
+            _check_loaded(build_as_published(node, pipeline), batch)
 
 
 def _check_loaded(pipeline: Any, batch: Batch) -> None:

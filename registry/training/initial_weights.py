@@ -157,7 +157,11 @@ def load_initial_weights(
 def _load_part(
     module: nn.Module, part: str, weights: InitialWeights, source: str, cfg: Mapping[str, Any]
 ) -> list[str]:
-    """Load the layers of the part ``source`` that fit; return lines on the others."""
+    """Load the layers of the part ``source`` that fit; return lines on the others.
+
+    Raises:
+        ConfigError: hardly anything fits, or a layer that will not be trained does not.
+    """
     label = f"train.init.{part}: {weights.name}"
     saved = {key: v for k, v in weights.state.items() if (key := _move(k, source, "pipeline"))}
     if module.state_dict() and not saved:
@@ -170,14 +174,26 @@ def _load_part(
     # Inner parts may have their own key in train.init, and a package lacks what only trains.
     inner = [_move(key, part, "pipeline") for key in cfg["train"]["init"] if key != part]
     lacking = [_move(path, source, "pipeline") for path in weights.training_only]
-    new, unused = load_fitting_layers(
-        module,
-        saved,
-        label,
-        optional=list(filter(None, [*inner, *lacking])),
-        will_train=not is_recipe(cfg),
-        advice=f"To start {part} without these weights, leave it out of train.init.",
-    )
+    own = module.state_dict()
+    saved = checkpoint.upgrade_state_dict(module, saved)
+    matched = _match_layers(module, saved)
+    ignored = _select([*own, *saved], filter(None, [*inner, *lacking]))
+    wanted = {key: value for key, value in own.items() if key not in ignored}
+    new = [key for key in wanted if key not in matched]
+    stay_random = new if is_recipe(cfg) else _find_frozen(module).intersection(new)
+    fitting_size = _count(wanted) - _count({key: own[key] for key in new})
+    if stay_random or fitting_size < MIN_FITTING_SHARE * min(_count(wanted), _count(saved)):
+        offered = {key: value for key, value in saved.items() if key not in ignored}
+        try:
+            checkpoint.check_state_dict(offered, wanted, label)
+        except ConfigError as error:
+            advice = f"To start {part} without these weights, leave it out of train.init."
+            raise ConfigError(f"{error} {FROZEN_ADVICE if stay_random else advice}") from error
+    module.load_state_dict(own | {key: saved[stored] for key, stored in matched.items()})
+
+    accounted_for = {*matched.values(), *new, *ignored}
+    unused = name_modules([key for key in saved if key not in accounted_for], saved)
+    new = name_modules(new, own)
     present = dict(module.named_modules())
     notes = [
         f"{label} lacks {_spell([path], part)}, which only serves training and starts anew"
@@ -205,52 +221,6 @@ def _move(path: str, old: str, new: str) -> str | None:
     if keys[: len(start)] != start:
         return None
     return ".".join(moved + keys[len(start) :]) or "pipeline"
-
-
-def load_fitting_layers(
-    module: nn.Module,
-    saved: State,
-    label: str,
-    *,
-    optional: Sequence[str] = (),
-    will_train: bool = True,
-    advice: str = "",
-) -> tuple[list[str], list[str]]:
-    """Load the layers that fit into a module, and leave its others as they are.
-
-    Args:
-        module: the one to load into.
-        saved: the state dict of a similar module.
-        label, advice: the beginning of error messages, and their end if hardly anything fits.
-        optional: paths of submodules that need not fit, and are not reported.
-        will_train: False if no layer may be left out, since nothing will train it.
-
-    Returns:
-        The paths of the module's layers that got no weights, and of the saved ones left over.
-
-    Raises:
-        ConfigError: hardly anything fits, or a layer that will not be trained does not.
-    """
-    own = module.state_dict()
-    saved = checkpoint.upgrade_state_dict(module, saved)
-    matched = _match_layers(module, saved)
-    ignored = _select([*own, *saved], optional)
-    wanted = {key: value for key, value in own.items() if key not in ignored}
-    new = [key for key in wanted if key not in matched]
-
-    stay_random = _find_frozen(module).intersection(new) if will_train else new
-    fitting_size = _count(wanted) - _count({key: own[key] for key in new})
-    if stay_random or fitting_size < MIN_FITTING_SHARE * min(_count(wanted), _count(saved)):
-        offered = {key: value for key, value in saved.items() if key not in ignored}
-        try:
-            checkpoint.check_state_dict(offered, wanted, label)
-        except ConfigError as error:
-            raise ConfigError(f"{error} {FROZEN_ADVICE if stay_random else advice}") from error
-
-    module.load_state_dict(own | {key: saved[stored] for key, stored in matched.items()})
-    accounted_for = {*matched.values(), *new, *ignored}
-    unused = [key for key in saved if key not in accounted_for]
-    return name_modules(new, own), name_modules(unused, saved)
 
 
 def _find_frozen(module: nn.Module) -> set[str]:

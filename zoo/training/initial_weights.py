@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
-
-from registry.build import is_component, resolve
+from registry.build import resolve
+from registry.composition.misfit import find_parts
 from registry.composition.published import training_only_arguments
 from registry.errors import ConfigError
 from registry.training.initial_weights import InitialWeights
@@ -37,12 +35,9 @@ def initial_weights(ref: str) -> InitialWeights:
     rows.append({"part": "pipeline", "name": model.entry.name})
     rows[-1] |= {"license": model.entry.license} if model.entry.license else {}
     framing = model.preprocess.to_record() if model.preprocess else None
-    training_only = list(_find_training_only(node))
+    training_only = [
+        f"{path}.{name}".removeprefix("model.")
+        for path, part in find_parts(node).items()
+        for name in training_only_arguments(resolve(part["type"], path))
+    ]
     return InitialWeights(ref, model.state_dict(), rows, training_only, node, framing)
-
-
-def _find_training_only(node: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
-    yield from (prefix + key for key in training_only_arguments(resolve(node["type"], "model")))
-    for key, value in node.items():
-        if is_component(value):
-            yield from _find_training_only(value, f"{prefix}{key}.")

@@ -22,11 +22,10 @@ from registry.config.loader import load_config, plain_options
 from registry.config.locations import config_name
 from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
-from registry.config.sections import parse_section
-from registry.data.digests import digest_training_data
-from registry.data.loader import LazyDatasets
+from registry.data.digests import check_finished_run
 from registry.errors import ConfigError, RunError
 from registry.io import provenance
+from registry.io.atomic import write_json
 from registry.io.folders import lock_file_of
 from registry.io.locks import exclusive_lock
 from registry.limits import MAX_ITERATIONS, MAX_RUNS, refuse_above
@@ -39,7 +38,6 @@ from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.models.runs import training_seconds
-from zoo.reports.html_pages import write_text
 from zoo.training.initial_weights import initial_weights
 
 # Before a run, its speed is measured for this fraction of its time budget, up to a limit.
@@ -236,7 +234,6 @@ def check_resumable(run: SweepRun) -> None:
     if not plan_file.is_file():
         return
     previous = _read_plan(plan_file)
-    work_dir = run.folder / MAIN_STAGE
     cfg = run.load_config()
     changed = config_difference(previous["config"], cfg, whole_run=True)
     was_timed = STEPS_KEY not in previous["given"]
@@ -251,13 +248,7 @@ def check_resumable(run: SweepRun) -> None:
             f"{run.folder} was trained with a different {changed}. Move that folder away, or give "
             "another --out."
         )
-    if provenance.read_record(work_dir).get("inputs"):
-        try:
-            datasets = LazyDatasets(parse_section(cfg, "data"))
-            inputs = digest_training_data(datasets, work_dir)
-        except (ConfigError, OSError):  # a finished run is of use without its data
-            inputs = {}
-        provenance.check_unchanged(work_dir, inputs, "Move it away, or give another --out.")
+    check_finished_run(cfg, run.folder / MAIN_STAGE, "Move it away, or give another --out.")
 
 
 def discard_outdated_scores(run: SweepRun) -> None:
@@ -267,9 +258,7 @@ def discard_outdated_scores(run: SweepRun) -> None:
     plan, cfg = _read_plan(plan_file), json.loads(json.dumps(run.load_config()))
     if any(plan["config"].get(section) != cfg.get(section) for section in ("data", "evaluate")):
         (run.folder / "result.json").unlink(missing_ok=True)
-        write_text(
-            plan_file, json.dumps({**plan, "config": cfg, "release": provenance.RELEASE}, indent=2)
-        )
+        write_json(plan_file, {**plan, "config": cfg, "release": provenance.RELEASE})
 
 
 def run_sequentially(runs: Sequence[SweepRun]) -> None:
@@ -278,7 +267,7 @@ def run_sequentially(runs: Sequence[SweepRun]) -> None:
         if not run.is_finished():
             write_line(f"run {number} of {len(runs)}: {run.name}")
             result = _train_and_score(run)
-            write_text(run.folder / "result.json", json.dumps(result, indent=2))
+            write_json(run.folder / "result.json", result)
 
 
 def _train_and_score(run: SweepRun) -> dict[str, Any]:
@@ -376,7 +365,7 @@ def _get_plan(run: SweepRun) -> dict[str, Any]:
             "config": cfg,
             "release": provenance.RELEASE,
         }
-        write_text(run.folder / "plan.json", json.dumps(plan, indent=2))
+        write_json(run.folder / "plan.json", plan)
     return plan
 
 

@@ -16,7 +16,7 @@ from mmengine.visualization import TensorboardVisBackend
 
 from registry.config.runner_keys import as_list
 from registry.errors import ConfigError, format_error
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_json
 from registry.training.engine.dashboard_backends import Dashboard, Status, build_dashboard
 from registry.training.engine.mmengine_classes import find_class
 
@@ -86,8 +86,7 @@ class Dashboards:
             self._opened.append(dashboard)
             if run_id is not None:
                 run_ids[name] = run_id
-                with atomic_write(self._run_ids_file) as temporary:
-                    temporary.write_text(json.dumps(run_ids), encoding="utf-8")
+                write_json(self._run_ids_file, run_ids)
 
     def add_scalars(self, values: Mapping[str, float], iteration: int) -> None:
         """Log numbers by name."""

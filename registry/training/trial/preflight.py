@@ -12,10 +12,9 @@ from registry.composition.inferences import get_notes
 from registry.config.edits import walk
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import check_effort, is_recipe, parse_section
-from registry.data.digests import digest_training_data
+from registry.data.digests import check_finished_run
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
-from registry.io import provenance
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.distributed import show_status
 from registry.training.engine.custom_hooks import build_hooks
@@ -113,13 +112,9 @@ def _check_init_data(cfg: Mapping[str, Any], init_root: Path) -> None:
     """Raise ConfigError if the run of an init config was trained on data that have changed."""
     for name, folder in find_init_dirs(cfg, init_root).items():
         init_cfg = cfg["origins"][name]
-        if (folder / "last.pth").is_file() and provenance.read_record(folder).get("inputs"):
-            try:
-                inputs = digest_training_data(LazyDatasets(parse_section(init_cfg, "data")), folder)
-            except (ConfigError, OSError):  # a finished run is of use without its data
-                inputs = {}
+        if (folder / "last.pth").is_file():
             advice = "It is the run of train.init: move it away to train it again."
-            provenance.check_unchanged(folder, inputs, advice)
+            check_finished_run(init_cfg, folder, advice)
         _check_init_data(init_cfg, init_root)
 
 

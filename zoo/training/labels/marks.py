@@ -15,7 +15,7 @@ import numpy as np
 
 from components.data.formats.text import decode_text, read_text
 from components.data.store.reader import FrameStore
-from registry.io.atomic import atomic_write, write_json
+from registry.io.atomic import write_json
 from zoo.training.labels.label_table import FrameId, frame_name, locate_frames
 
 EMPTY_FILE = "empty.json"  # in the folder of a dataset, while there are such frames
@@ -67,9 +67,7 @@ def write_empty(data: FrameStore, frames: Collection[FrameId]) -> None:
     if not frames:
         (data.root / EMPTY_FILE).unlink(missing_ok=True)
         return
-    with atomic_write(data.root / EMPTY_FILE) as temporary:
-        names = [frame_name(data, frame) for frame in sorted(frames)]
-        temporary.write_text(json.dumps(names) + "\n", "utf-8")
+    write_json(data.root / EMPTY_FILE, [frame_name(data, f) for f in sorted(frames)], indent=None)
 
 
 def read_undecided(data: FrameStore) -> Undecided:
