@@ -165,7 +165,6 @@ def test_ops_know_no_registry_and_no_layers():
 def test_one_file_samples_images():
     samplers = {"grid_sample", "remap", "map_coordinates"}
     assert files_that(lambda tree: samplers & set(names(tree))) == {
-        "registry/runtime/device.py",  # only tries the operator on MPS, and cannot import `warp`
         "components/ops/warp.py",
         "components/data/tracking/motion/moving_background.py",  # datasets run without torch
     }
