@@ -38,7 +38,7 @@ from registry.roles import CRITICS
 __all__ = ["BasePipeline", "RenderingPipeline", "critic_scores", "frozen_call", "read_landmarks"]
 
 STATE_FIELDS = ("states", "true_states")  # of Outputs; as long as its frames
-_NO_GRAD_CODE = torch.no_grad()(lambda: None).__code__  # shared by all that it decorates
+_NO_GRAD_CODE = torch.no_grad()(lambda: None).__code__  # equal in all that it decorates
 
 
 def read_landmarks(bottleneck: Any, encoding: Encoding | Tensor) -> Landmarks:
@@ -65,7 +65,7 @@ def predict_with_grad(pipeline: Any, images: Tensor) -> Outputs:
     cls = getattr(pipeline, "pipeline_class", type(pipeline))
     predict = cls.predict
     # Calling predict itself keeps all that it adds to find_landmarks, also in a user's subclass.
-    if predict.__code__ is _NO_GRAD_CODE:
+    if predict.__code__ == _NO_GRAD_CODE:
         predict = predict.__wrapped__
     return cast(Outputs, predict(pipeline, images))
 

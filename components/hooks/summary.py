@@ -125,7 +125,7 @@ class Summary(Hook):  # type: ignore[misc]
     def try_drawing(self, pipeline: Any, datasets: Any) -> None:
         """Draw one frame of the GIF without writing it, for the trial step."""
         if name := _choose_drawn_split(pipeline, datasets):
-            next(draw_frames(pipeline, datasets(name), 1), None)
+            next(draw_frames(pipeline, datasets(name), frames=1), None)
 
     def _write_images(self, job: Any) -> dict[str, str]:
         """Write frames with landmarks as a GIF: held-out ones, if there are any."""

@@ -24,7 +24,7 @@ from tests.support.journey.recordings import as_video, make_frames
 from zoo.cli.app import main
 from zoo.models.export import METADATA_KEY
 from zoo.models.preprocess import Preprocess
-from zoo.package.schema import check_config
+from zoo.package.schema import parse_config
 from zoo.rendering.edit_pose import Editor
 
 WIDTH, HEIGHT = 48, 24
@@ -202,7 +202,7 @@ def test_a_package_with_a_wrong_record_is_refused(change):
     config = zoo.info("fomm-puppets").config
     config["preprocess"] |= change
     with pytest.raises(zoo.errors.IntegrityError, match=next(iter(change))):
-        check_config(config, "package")
+        parse_config(json.dumps(config).encode(), "package")
 
 
 def test_the_background_is_the_one_colour_that_files_store():
