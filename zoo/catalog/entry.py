@@ -21,7 +21,7 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     """One model of the zoo."""
 
     name: str  # what zoo.load takes
-    task: str  # one of zoo.package.schema.TASKS
+    task: str  # one of zoo.package.schema.TASK
     architecture: str  # the pipeline's registered name
     dataset: str  # short name of its training data
     summary: str  # one sentence

@@ -69,11 +69,7 @@ def find_entry(name: str) -> Entry:
     import difflib
 
     normalized = name[:99].lower().replace("_", "-")
-    suggestions = (
-        [normalized]
-        if normalized in entries
-        else difflib.get_close_matches(normalized, entries, n=5)
-    )
+    suggestions = difflib.get_close_matches(normalized, entries, 1 if normalized in entries else 5)
     hint = f" Did you mean: {', '.join(suggestions)}?" if suggestions else ""
     if normalized in all_methods():
         hint = f" It is a method: `keypoint-zoo list --method {normalized}` shows its entries."
@@ -135,12 +131,7 @@ def _plugin_indices() -> tuple[list[Index], list[str], list[str]]:
     broken: list[str] = []
     shadowed: list[str] = []
     try:
-        entry_points = sorted(
-            {
-                (_distribution_name(entry_point), entry_point.value)
-                for entry_point in _entry_points()
-            }
-        )
+        entry_points = sorted({(_distribution_name(each), each.value) for each in _entry_points()})
     except Exception as error:  # broken metadata of a distribution; built-in entries still work
         entry_points = []
         broken.append(f"Plugins cannot be listed: {type(error).__name__}: {error}.")

@@ -22,18 +22,17 @@ which the authors offer a checkpoint for ``converter``. ``scope`` says how far t
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from zoo.catalog.entry import KINDS, Entry, Method
 from zoo.catalog.scores import BENCHMARK_SCHEMA, SCORE_SCHEMA, join_benchmarks
 from zoo.errors import IntegrityError, ZooError, escape_control_characters
 from zoo.package import schema, strict_json
-from zoo.package.strict_json import NULL, NUMBER, TEXT
+from zoo.package.strict_json import NULL, NUMBER, TEXT, matching, one_of
 
 ZOO_DIR = Path(__file__).resolve().parents[1]
 
@@ -50,20 +49,22 @@ CHECKPOINT_SCHEMA = {  # the checkpoint that the authors offer
     "note?": TEXT,
 }
 ROW_SCHEMA = {
-    **dict.fromkeys(("task", "architecture", "dataset"), TEXT),
-    **dict.fromkeys(("summary?", "paper?", "data_licence?", "how?", "config?"), TEXT),
-    **{
-        "options?": {"*": object},
-        "paper_results?": [PAPER_RESULT_SCHEMA],
-        "converter?": (str, NULL),
-    },
-    **dict.fromkeys(("package?", "repo_id?", "commit?", "digest?", "license?"), TEXT),
+    "task": schema.TASK,
+    **dict.fromkeys(("architecture", "dataset"), TEXT),
+    **dict.fromkeys(("summary?", "paper?", "data_licence?", "how?", "config?", "license?"), TEXT),
+    "options?": {"*": object},
+    "paper_results?": [PAPER_RESULT_SCHEMA],
+    "converter?": (str, NULL),
+    "package?": matching(r"(?!/|(.*/)?\.\.(/|$))[^\\]*", "a folder below the index's folder"),
+    "repo_id?": schema.REPO_ID,
+    "commit?": schema.COMMIT,
+    "digest?": schema.SHA256,
     "download?": [TEXT],
     "checkpoint?": CHECKPOINT_SCHEMA,
-    "scope?": TEXT,
-    **dict.fromkeys(("method?", "kind?", "subject?", "part_of?"), TEXT),
+    "scope?": one_of(*SCOPES),
+    "kind?": one_of(*KINDS),
+    **dict.fromkeys(("method?", "subject?", "part_of?", "finder?"), TEXT),
     "scores?": [SCORE_SCHEMA],
-    "finder?": TEXT,
 }
 METHOD_SCHEMA = {"title": TEXT, **{f"{key}?": TEXT for key in Method._field_defaults}}
 INDEX_SCHEMA = {
@@ -110,8 +111,6 @@ def _complete_row(
     row: Mapping[str, Any], methods: Mapping[str, Method], benchmarks: Mapping[str, Any], where: str
 ) -> dict[str, Any]:
     """Return a row with what follows from its method and from the benchmarks of its scores."""
-    if "kind" in row and row["kind"] not in KINDS:
-        raise IntegrityError(f"{where}: kind {row['kind']!r} must be one of {', '.join(KINDS)}.")
     if "method" in row and row["method"] not in methods:
         raise IntegrityError(
             f"{where}: there is no method {row['method']!r}. Describe it under 'methods'."
@@ -124,34 +123,22 @@ def _complete_row(
 def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -> Entry:
     where = f"{file.name}: {name}"
     schema.check_name(name, where)
-    if row["task"] not in schema.TASKS:
-        raise IntegrityError(
-            f"{where}: task {row['task']!r} must be one of {', '.join(schema.TASKS)}."
-        )
-    if row.get("scope", SCOPES[0]) not in SCOPES:
-        raise IntegrityError(f"{where}: scope {row['scope']!r} must be one of {', '.join(SCOPES)}.")
     attributes = {key: value for key, value in row.items() if key not in ("package", "config")}
     for key in ("paper_results", "download"):
         attributes[key] = tuple(row.get(key, ()))
     if "package" in row:
-        relative_path = PurePosixPath(row["package"])
-        if relative_path.is_absolute() or ".." in relative_path.parts or "\\" in row["package"]:
-            raise IntegrityError(f"{where}: package must be a folder below the index's folder.")
-        folder = file.parent / relative_path
+        folder = file.parent / row["package"]
         attributes |= {"weights": "bundled", "folder": folder}
         attributes["results"] = _read_results(folder, provider)
     elif "repo_id" in row:
         attributes["weights"] = "hub"
     else:
         attributes["license"] = None
-    if "repo_id" in row or "commit" in row:
-        commit, digest = row.get("commit", ""), row.get("digest", "")
-        pinned = re.fullmatch("[0-9a-f]{40}", commit) and re.fullmatch("[0-9a-f]{64}", digest)
-        if "package" in row or not pinned or not schema.is_repo_id(row.get("repo_id", "")):
-            raise IntegrityError(
-                f"{where}: a package on the Hub needs repo_id, commit (40 digits) and digest (64 "
-                "digits), and must not have a folder."
-            )
+    is_pinned = row.keys() >= {"repo_id", "commit", "digest"} and "package" not in row
+    if row.keys() & {"repo_id", "commit"} and not is_pinned:
+        raise IntegrityError(
+            f"{where}: a package on the Hub needs repo_id, commit and digest, and no folder."
+        )
     config_name = row.get("config", name)
     schema.check_name(config_name, f"{where}: config")
     # configs are Python: those beside a merely registered index are not read

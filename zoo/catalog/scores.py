@@ -53,7 +53,10 @@ def join_benchmarks(
                 f"{where}: there is no benchmark {row['benchmark']!r}. Describe it under "
                 "'benchmarks'."
             )
-        if "range" in row and not _has_valid_range(row):
+        bounds = row.get("range")
+        if bounds is not None and not (
+            len(bounds) == 2 and row.get("runs", 1) > 1 and bounds[0] <= row["value"] <= bounds[1]
+        ):
             raise IntegrityError(
                 f"{where}: the 'range' in {row['benchmark']!r} must be the lowest and the highest "
                 "score of several 'runs', with their mean as 'value'."
@@ -62,13 +65,6 @@ def join_benchmarks(
         baselines = {**benchmark.get("baselines", {}), **row.get("baselines", {})}
         scores.append({**benchmark, **row, "baselines": baselines})
     return tuple(scores)
-
-
-def _has_valid_range(row: Mapping[str, Any]) -> bool:
-    if len(row["range"]) != 2 or row.get("runs", 1) < 2:
-        return False
-    lowest, highest = row["range"]
-    return bool(lowest <= row["value"] <= highest)
 
 
 def describe_runs(score: Mapping[str, Any]) -> str:

@@ -8,7 +8,17 @@ from collections.abc import Mapping
 from typing import Any
 
 from zoo.errors import FormatTooNewError, IntegrityError, PublishRefusedError
-from zoo.package.strict_json import NULL, NUMBER, TEXT, parse_json, validate_schema
+from zoo.package.strict_json import (
+    NULL,
+    NUMBER,
+    TEXT,
+    Rule,
+    matching,
+    one_of,
+    parse_json,
+    validate_schema,
+    within,
+)
 
 LIBRARY_VERSION = "0.11.0"  # the version in pyproject.toml
 FORMAT = "keypoint-zoo"
@@ -24,14 +34,14 @@ MAX_BACKBONES = 8
 MAX_BACKBONE_BYTES = 1 << 35
 MAX_IMAGE_STATISTIC = 1000  # for statistics of the training images, which are typically below 2
 
-TASKS = (
-    "keypoint-detection",
-    "motion-transfer",
-    "forecasting",
-    "pose-regression",
-    "object-detection",
-)
 
+TASK = one_of(
+    "keypoint-detection", "motion-transfer", "forecasting", "pose-regression", "object-detection"
+)
+REPO_NAME_PART = r"\w(?:[\w.-]{0,94}\w)?"
+REPO_ID = matching(rf"(?!.*(?:--|\.\.)){REPO_NAME_PART}/{REPO_NAME_PART}", "owner/name")
+COMMIT = matching("[0-9a-f]{40}", "a full commit")
+SHA256 = matching("[0-9a-f]{64}", "64 hexadecimal digits")
 # what this library implements; other values need another version
 PREPROCESS = {
     "resize": "area then bilinear",
@@ -49,41 +59,89 @@ COORDINATES = {
     "align_corners": False,
 }
 
+
+def _is_image_size(size: Any) -> bool:
+    sides = size if isinstance(size, list) else [size, size]
+    return size is None or [type(s) is int and 1 <= s <= MAX_IMAGE_SIZE for s in sides] == [1, 1]
+
+
+def _is_crop(crop: list[int]) -> bool:
+    has_offsets = len(crop) == 4 and all(0 <= offset <= MAX_INTEGER for offset in crop[:2])
+    return has_offsets and all(0 < side <= MAX_CROP for side in crop[2:])
+
+
+def _is_background(value: str | list[Any]) -> bool:
+    return value == "stored" or [type(v) is int and 0 <= v <= 255 for v in value] == [1, 1, 1]
+
+
 # The schemas; see validate_schema for the notation.
-BACKBONE_SCHEMA = {
-    **dict.fromkeys(("part", "prefix", "repo_id", "revision", "filename", "sha256"), TEXT),
-    **dict.fromkeys(("parameters", "size"), int),
+BACKBONE_SCHEMA = {  # its texts become URLs, and paths in the cache
+    "part": matching(r"[\w.]{1,200}", "a dotted path"),
+    "prefix": matching(r"[\w.]{1,200}\.", "a dotted path that ends with a dot"),
+    "parameters": within(0, MAX_BACKBONE_BYTES),
+    "repo_id": REPO_ID,
+    "revision": COMMIT,
+    "filename": matching(r"\w[\w-]{0,99}\.safetensors", "NAME.safetensors"),
+    "size": within(1, MAX_BACKBONE_BYTES),
+    "sha256": SHA256,
 }
+SUBJECT_CLASS = Rule(TEXT, re.compile(r"[\w .,@+-]+").fullmatch, "the name of a class")
+SUBJECT_WORDS = Rule(TEXT, re.compile(r"[\w .,@+;-]+").fullmatch, "classes, numbers or a place")
+QUANTILES = Rule(
+    [NUMBER],
+    lambda q: len(q) == 5 and q == sorted(q) and 0 <= q[0] <= q[-1] <= MAX_IMAGE_STATISTIC,
+    f"5 ascending numbers in 0 ... {MAX_IMAGE_STATISTIC}",
+)
+STATISTICS_SCHEMA = {  # of the training images; names unknown to this version are allowed
+    "images": within(1, 1 << 40),
+    "quantiles": Rule(
+        {"*": QUANTILES},
+        lambda names: len(names) <= 16 and all(re.fullmatch("[a-z][a-z_]{0,39}", n) for n in names),
+        "at most 16 names, in lower-case letters",
+    ),
+    "room?": Rule(
+        (*NUMBER, NULL),
+        lambda room: 0 <= (room or 0) <= MAX_IMAGE_STATISTIC,
+        f"in 0 ... {MAX_IMAGE_STATISTIC}",
+    ),
+}
+PAIR = Rule([int], lambda pair: len(pair) == len(set(pair)) == 2, "two different keypoints")
+KEYPOINT_NAME = Rule(
+    TEXT, lambda name: 0 < len(name) <= 64 and name.isprintable(), "1 to 64 printable characters"
+)
 CONFIG_SCHEMA = {
-    **dict.fromkeys(("format", "min_library", "name", "task"), TEXT),
+    "format": one_of(FORMAT),
+    "min_library": TEXT,
+    "name": TEXT,
+    "task": TASK,
     "format_version": int,
     "architecture": {"type": TEXT, "version": int, "args": {"*": object}},
     "components": {"*": {"type": TEXT, "prefix": TEXT, "parameters": int}},
     "plugins": [{"component": TEXT, "distribution": TEXT, "requires": TEXT}],
     "preprocess": {
-        **dict.fromkeys(PREPROCESS, object),
-        "image_size": (int, list, NULL),
-        "fit": TEXT,
-        "crop?": [int],
-        "frame_size?": [int],
-        "padding?": TEXT,
+        **{key: one_of(value) for key, value in PREPROCESS.items()},
+        "image_size": Rule(object, _is_image_size, f"one or two sides in 1 ... {MAX_IMAGE_SIZE}"),
+        "fit": one_of("stretch", "pad", "crop"),
+        "crop?": Rule([int], _is_crop, f"left, top, and two sides in 1 ... {MAX_CROP}"),
+        "frame_size?": Rule([int], lambda s: len(s) == 2 and min(s) > 0, "[width, height]"),
+        "padding?": one_of("black", "edge"),
         "square?": bool,
-        "background?": (str, list),
+        "background?": Rule((str, list), _is_background, "'stored', or [R, G, B] in 0 ... 255"),
         "finder?": dict,
-        "crop_size?": int,
-        "subject?": {"classes?": [TEXT], "choice?": TEXT},
-        "frames": int,
+        "crop_size?": within(1, MAX_CROP),
+        "subject?": {"classes?": [SUBJECT_CLASS], "choice?": SUBJECT_WORDS},
+        "frames": within(1, MAX_INTEGER),
     },
     "keypoints": {
-        "count": int,
-        "names": [TEXT],
-        "semantics": TEXT,
+        "count": within(0, MAX_KEYPOINTS),
+        "names": [KEYPOINT_NAME],
+        "semantics": one_of("discovered", "annotated"),
         "groups": {"*": [int]},
-        "edges": [[int]],
-        "flip_pairs": [[int]],
+        "edges": [PAIR],
+        "flip_pairs": [PAIR],
     },
-    "coordinates": {**dict.fromkeys(COORDINATES, object), "extras": [TEXT]},
-    "usual?": {"images": int, "quantiles": {"*": [NUMBER]}, "room?": (*NUMBER, NULL)},
+    "coordinates": {**{key: one_of(value) for key, value in COORDINATES.items()}, "extras": [TEXT]},
+    "usual?": STATISTICS_SCHEMA,
     "weights": {
         "model.safetensors": {
             "role": TEXT,
@@ -97,11 +155,12 @@ CONFIG_SCHEMA = {
     "training": {"*": object},
 }
 RESULT_SCHEMA = {
-    **dict.fromkeys(("task", "protocol", "metric", "unit", "definition", "crop"), TEXT),
-    **dict.fromkeys(("origin", "date", "library", "command"), TEXT),
+    **dict.fromkeys(("task", "protocol", "metric", "unit"), Rule(TEXT, str.strip, "a text")),
+    **dict.fromkeys(("definition", "crop", "date", "library", "command"), TEXT),
+    "origin": one_of("ours", "reported-by-paper", "third-party"),
     "dataset": {"id": TEXT, "name": TEXT, "split": (str, NULL)},
     "higher_is_better": (bool, NULL),
-    "value": NUMBER,
+    "value": Rule(NUMBER, math.isfinite, "finite"),
     "interval": ([NUMBER], NULL),
     "n": (int, NULL),
     "baselines": {"*": (*NUMBER, NULL)},
@@ -112,10 +171,6 @@ MANIFEST_SCHEMA = {
     "name": TEXT,
     "files": {"*": {"size": int, "sha256": TEXT}},
 }
-FIT_MODES = ("stretch", "pad", "crop")
-PADDINGS = ("black", "edge")
-SEMANTICS = ("discovered", "annotated")
-ORIGINS = ("ours", "reported-by-paper", "third-party")
 UPGRADE_HINT = "Run pip install . in a newer checkout of keypoint-zoo, or pin an older revision."
 
 
@@ -157,61 +212,10 @@ def parse_config(data: bytes, where: str) -> dict[str, Any]:
         from registry.migrations.configs import migrate_package_config
 
         validate_schema(config := migrate_package_config(config), CONFIG_SCHEMA, file)
-    _check_config(config, file)
+    check_name(config["name"], file)
+    _check_integer_limits(config["architecture"]["args"], f"{file}: architecture")
+    _check_relations(config, file)
     return config
-
-
-def _check_config(config: Mapping[str, Any], where: str) -> None:
-    """Check the values of a config.json whose keys and types are right."""
-    if config["format"] != FORMAT:
-        raise IntegrityError(f"{where}: format must be '{FORMAT}', not {config['format']!r}.")
-    check_name(config["name"], where)
-    if config["task"] not in TASKS:
-        raise IntegrityError(f"{where}: task {config['task']!r} must be one of {', '.join(TASKS)}.")
-    _check_integer_limits(config["architecture"]["args"], f"{where}: architecture")
-    for section, supported in (("preprocess", PREPROCESS), ("coordinates", COORDINATES)):
-        for key, value in supported.items():
-            if config[section][key] != value:
-                raise IntegrityError(
-                    f"{where}: {section}.{key} is {str(config[section][key])[:60]!r}; this version "
-                    f"supports only {value!r}."
-                )
-    preprocess = config["preprocess"]
-    size, crop = preprocess["image_size"], preprocess.get("crop", (0, 0, 1, 1))
-    sides = size if isinstance(size, list) else [size, size]
-    if size is not None and [type(side) for side in sides] != [int, int]:
-        raise IntegrityError(f"{where}: preprocess: image_size must be a side, or [height, width].")
-    crop_ok = (
-        len(crop) == 4
-        and all(0 <= offset <= MAX_INTEGER for offset in crop[:2])
-        and all(0 < side <= MAX_CROP for side in crop[2:])
-    )
-    num_frames, frame_size = preprocess["frames"], preprocess.get("frame_size", (1, 1))
-    background = preprocess.get("background", "stored")
-    is_colour = len(background) == 3 and all(type(v) is int and 0 <= v <= 255 for v in background)
-    subject = preprocess.get("subject", {})
-    subject_words = [*subject.get("classes", ()), *subject.get("choice", "1").split(";")]
-    conditions = {
-        "subject must hold names of classes, and numbers or a place": all(
-            re.fullmatch(r"[\w .,@+-]+", word) for word in subject_words
-        ),
-        f"image_size {size} is not in 1 ... {MAX_IMAGE_SIZE}": size is None
-        or all(1 <= side <= MAX_IMAGE_SIZE for side in sides),
-        f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"]
-        in FIT_MODES,
-        f"crop must be left, top, width and height, the last two 1 ... {MAX_CROP} pixels": crop_ok,
-        f"crop_size is not in 1 ... {MAX_CROP}": 1 <= preprocess.get("crop_size", 1) <= MAX_CROP,
-        "frame_size must be [width, height]": len(frame_size) == 2 and min(frame_size) > 0,
-        f"padding must be one of {', '.join(PADDINGS)}": preprocess.get("padding", "black")
-        in PADDINGS,
-        "background must be 'stored', or [R, G, B] in 0 ... 255": is_colour
-        or background == "stored",
-        f"frames {num_frames} is not in 1 ... {MAX_INTEGER}": 1 <= num_frames <= MAX_INTEGER,
-    }
-    check_conditions(f"{where}: preprocess", conditions)
-    check_keypoints(config["keypoints"], where)
-    _check_image_statistics(config.get("usual", {"images": 1, "quantiles": {}}), where)
-    _check_backbones(config, where)
 
 
 def describe_input(size: int | list[int]) -> str:
@@ -219,58 +223,6 @@ def describe_input(size: int | list[int]) -> str:
     if isinstance(size, int):
         return f"{size} x {size} pixels"
     return f"{size[0]} x {size[1]} pixels (height x width)"
-
-
-def _check_backbones(config: Mapping[str, Any], where: str) -> None:
-    """Check a config.json's references to backbones, which become URLs and paths in the cache."""
-    rows, where = config.get("backbones", []), f"{where}: backbones"
-    has_format = config["format_version"] == BACKBONES_FORMAT_VERSION
-    conditions = {
-        f"format {BACKBONES_FORMAT_VERSION} must have them, and no other": bool(rows) == has_format,
-        f"there must be at most {MAX_BACKBONES}": len(rows) <= MAX_BACKBONES,
-        "two have the same prefix": len({row["prefix"] for row in rows}) == len(rows),
-    }
-    check_conditions(where, conditions)
-    patterns = {
-        "part": (r"[\w.]{1,200}", "a dotted path"),
-        "prefix": (r"[\w.]{1,200}\.", "a dotted path that ends with a dot"),
-        "revision": (r"[0-9a-f]{40}", "a full commit"),
-        "filename": (r"\w[\w-]{0,99}\.safetensors", "NAME.safetensors"),
-        "sha256": (r"[0-9a-f]{64}", "64 hexadecimal digits"),
-    }
-    for i, row in enumerate(rows):
-        conditions = {
-            f"{key} must be {form}": re.fullmatch(pattern, row[key], re.ASCII) is not None
-            for key, (pattern, form) in patterns.items()
-        }
-        conditions |= {
-            "repo_id must be owner/name": is_repo_id(row["repo_id"]),
-            f"size must be in 1 ... {MAX_BACKBONE_BYTES}": 0 < row["size"] <= MAX_BACKBONE_BYTES,
-            "parameters must be in 0 ... size": 0 <= row["parameters"] <= row["size"],
-        }
-        check_conditions(f"{where}[{i}]", conditions)
-
-
-def _check_image_statistics(stats: Mapping[str, Any], where: str) -> None:
-    """Check the statistics of training images; names unknown to this version are allowed."""
-    num_images, quantiles = stats["images"], stats["quantiles"]
-    valid_names = len(quantiles) <= 16 and all(
-        re.fullmatch(r"[a-z][a-z_]{0,39}", name) for name in quantiles
-    )
-    conditions = {
-        f"images cannot be {str(num_images)[:20]}": 0 < num_images <= 1 << 40,
-        "there must be at most 16 names, in lower-case letters": valid_names,
-        f"room must be in 0 ... {MAX_IMAGE_STATISTIC}": 0
-        < (stats.get("room") or 1)
-        <= MAX_IMAGE_STATISTIC,
-    }
-    for name, values in quantiles.items():
-        conditions[f"{name} must be 5 ascending numbers in 0 ... {MAX_IMAGE_STATISTIC}"] = (
-            len(values) == 5
-            and list(values) == sorted(values)
-            and 0 <= values[0] <= values[-1] <= MAX_IMAGE_STATISTIC
-        )
-    check_conditions(f"{where}: usual", conditions)
 
 
 def check_conditions(where: str, conditions: Mapping[str, bool]) -> None:
@@ -294,10 +246,6 @@ def to_entry_name(text: str) -> str:
     return text.rpartition("/")[2].replace("_", "-").lstrip("-").lower()
 
 
-_REPO_NAME_PART = r"\w(?:[\w.-]{0,94}\w)?"
-_REPO_ID_PATTERN = re.compile(rf"(?!.*(?:--|\.\.)){_REPO_NAME_PART}/{_REPO_NAME_PART}", re.ASCII)
-
-
 def is_repo_id(text: str) -> bool:
     """Return whether ``text`` is an ``owner/name`` that the Hub allows.
 
@@ -305,7 +253,7 @@ def is_repo_id(text: str) -> bool:
         >>> is_repo_id("lab/factorized-bbc"), is_repo_id("factorized-bbc"), is_repo_id("a/../b")
         (True, False, False)
     """
-    return _REPO_ID_PATTERN.fullmatch(text) is not None
+    return bool(REPO_ID.test(text))
 
 
 def get_license(card: str) -> str | None:
@@ -345,25 +293,25 @@ def check_license(license: Any, has_text: bool, where: str) -> None:
         )
 
 
-def check_keypoints(keypoints: Mapping[str, Any], where: str) -> None:
-    """Check names, groups, edges and flips against the number of keypoints."""
-    count, names, flip_pairs = keypoints["count"], keypoints["names"], keypoints["flip_pairs"]
-    pairs = [*keypoints["edges"], *flip_pairs]
-    flipped = [k for pair in flip_pairs for k in pair]
-    indices = [k for group in (*pairs, *keypoints["groups"].values()) for k in group]
-    in_range = all(0 <= k < count for k in indices)
-    printable = all(0 < len(name) <= 64 and name.isprintable() for name in names)
-    distinct = all(len(pair) == 2 and pair[0] != pair[1] for pair in pairs)
+def _check_relations(config: Mapping[str, Any], where: str) -> None:
+    """Check those values of a config.json that must agree with others."""
+    keypoints, backbones = config["keypoints"], config.get("backbones", [])
+    count, names = keypoints["count"], keypoints["names"]
+    flipped = [k for pair in keypoints["flip_pairs"] for k in pair]
+    groups = (*keypoints["edges"], flipped, *keypoints["groups"].values())
+    in_range = all(0 <= k < count for group in groups for k in group)
+    has_format = bool(backbones) == (config["format_version"] == BACKBONES_FORMAT_VERSION)
+    prefixes = {row["prefix"] for row in backbones}
     conditions = {
-        f"count {count} is not in 0 ... {MAX_KEYPOINTS}": 0 <= count <= MAX_KEYPOINTS,
-        f"names must be {count} different names": len(names) == count == len(set(names)),
-        "names must have 1 to 64 printable characters": printable,
-        f"semantics must be one of {', '.join(SEMANTICS)}": keypoints["semantics"] in SEMANTICS,
-        "edges and flip_pairs must be pairs of different keypoints": distinct,
-        f"edges, flip_pairs and groups must be in 0 ... {count - 1}": in_range,
-        "a keypoint is in two flip_pairs": len(flipped) == len(set(flipped)),
+        f"keypoints: names must be {count} different names": len(names) == count == len(set(names)),
+        f"keypoints: edges, flip_pairs and groups must be in 0 ... {count - 1}": in_range,
+        "keypoints: a keypoint is in two flip_pairs": len(flipped) == len(set(flipped)),
+        f"backbones: format {BACKBONES_FORMAT_VERSION} must have them, and no other": has_format,
+        f"backbones: there must be at most {MAX_BACKBONES}": len(backbones) <= MAX_BACKBONES,
+        "backbones: two have the same prefix": len(prefixes) == len(backbones),
+        "backbones: too many parameters": all(b["parameters"] <= b["size"] for b in backbones),
     }
-    check_conditions(f"{where}: keypoints", conditions)
+    check_conditions(where, conditions)
 
 
 def check_evaluation(evaluation: Any, where: str) -> None:
@@ -371,14 +319,6 @@ def check_evaluation(evaluation: Any, where: str) -> None:
     where = f"{where}: evaluation.json"
     check_version(evaluation, where)
     validate_schema(evaluation, EVALUATION_SCHEMA, where)
-    for i, row in enumerate(evaluation["results"]):
-        location = f"{where}: results[{i}]"
-        if row["origin"] not in ORIGINS:
-            raise IntegrityError(f"{location}: origin {row['origin']!r} must be one of {ORIGINS}.")
-        if not math.isfinite(row["value"]):
-            raise IntegrityError(f"{location}: the value {row['value']} is not finite.")
-        if not all(row[key].strip() for key in ("task", "protocol", "metric", "unit")):
-            raise IntegrityError(f"{location}: task, protocol, metric and unit must not be empty.")
 
 
 def _check_integer_limits(node: Any, where: str, limit: int = MAX_INTEGER) -> None:

@@ -9,9 +9,11 @@ from __future__ import annotations
 import json
 import math
 import os
+import re
 import stat
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from zoo.errors import IntegrityError
 
@@ -19,6 +21,30 @@ MAX_JSON_BYTES = 1 << 20  # bytes
 MAX_DEPTH = 32
 # leaves of a schema, see validate_schema
 TEXT, NUMBER, NULL = str, (int, float), type(None)
+
+
+class Rule(NamedTuple):
+    """A part of a schema whose values must also pass a test; ``wanted`` says which ones do."""
+
+    schema: Any
+    test: Callable[[Any], Any]
+    wanted: str
+
+
+def one_of(*choices: Any) -> Rule:
+    """Return the rule for a choice."""
+    wanted = f"one of {', '.join(choices)}" if len(choices) > 1 else repr(choices[0])
+    return Rule(object, choices.__contains__, wanted)
+
+
+def within(low: int, high: int) -> Rule:
+    """Return the rule for an integer between two limits, which are included."""
+    return Rule(int, lambda value: low <= value <= high, f"in {low} ... {high}")
+
+
+def matching(pattern: str, wanted: str) -> Rule:
+    """Return the rule for a text that a regular expression matches as a whole."""
+    return Rule(TEXT, lambda text: re.fullmatch(pattern, text, re.ASCII), wanted)
 
 
 def read_small_file(file: Path, where: str, *, inside: Path | None = None) -> bytes:
@@ -107,11 +133,16 @@ def validate_schema(value: Any, schema: Any, where: str) -> None:
 
     A type or a tuple of types matches their instances, and ``[s]`` a list whose items match ``s``.
     A dict matches an object with exactly its keys: ``"key?"`` is optional, and ``"*"`` stands for
-    any key. ``([s], NOTHING)`` is a list or null.
+    any key. ``([s], NULL)`` is a list or null. A `Rule` also tests the value.
 
     Raises:
         IntegrityError: it does not conform; the message names the first mismatch.
     """
+    if isinstance(schema, Rule):
+        validate_schema(value, schema.schema, where)
+        if not schema.test(value):
+            raise IntegrityError(f"{where} must be {schema.wanted}, not {value!r:.60}.")
+        return
     if isinstance(schema, tuple) and isinstance(schema[0], list):
         schema = object if value is None else schema[0]
     if isinstance(schema, dict):
