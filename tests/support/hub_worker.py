@@ -170,7 +170,10 @@ def fetch(repo_id: str, *, weights: bool = True, **access) -> tuple[Path, str]:
     from zoo.catalog import model_refs
     from zoo.hub import download
 
-    return download.download_snapshot(repo_id, model_refs.Access(**access), weights=weights)
+    package, commit = download.download_package(
+        repo_id, model_refs.Access(**access), weights=weights
+    )
+    return package.root, commit
 
 
 def locate(ref: str, *, weights: bool = True, **access):

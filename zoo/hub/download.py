@@ -1,7 +1,7 @@
 """Downloading packages from the Hugging Face Hub into the client's cache.
 
 A revision is resolved to a commit once, and only that commit is fetched. The client compares only
-sizes, so callers of :func:`download_snapshot` must verify the package afterwards.
+sizes, so the package is verified afterwards.
 """
 
 from __future__ import annotations
@@ -32,27 +32,6 @@ log = logging.getLogger("keypoint_zoo")
 def is_offline(offline: bool | None = None) -> bool:
     """Return ``offline``, or if it is None, whether HF_HUB_OFFLINE is set."""
     return bool(constants.HF_HUB_OFFLINE) if offline is None else offline
-
-
-def download_snapshot(repo_id: str, access: Access, *, weights: bool = True) -> tuple[Path, str]:
-    """Return a package's folder in the Hub client's cache; its content is not checked yet.
-
-    Missing files are downloaded: all of them with ``weights``, otherwise all but the weights.
-
-    Returns:
-        The folder, and its commit.
-
-    Raises:
-        ZooError: it is unavailable; see the classes in ``zoo.errors``.
-    """
-    cache.check_names(repo_id, access.revision)
-    if is_offline(access.offline):
-        return cache.from_cache(repo_id, access.revision, access.cache_dir, weights)
-    commit = lookup.resolve_commit(repo_id, access)
-    snapshot = _download_commit(repo_id, commit, access, weights)
-    if commit != access.revision:
-        _record_revision(snapshot, access.revision or "main", repo_id)
-    return snapshot, commit
 
 
 def _download_commit(repo_id: str, commit: str, access: Access, weights: bool) -> Path:
@@ -117,7 +96,14 @@ def download_package(repo_id: str, access: Access, *, weights: bool = True) -> t
         IntegrityError: it is damaged, and fetching it again is impossible or did not help.
         ZooError: it is unavailable for another reason; see the classes in ``zoo.errors``.
     """
-    snapshot, commit = download_snapshot(repo_id, access, weights=weights)
+    cache.check_names(repo_id, access.revision)
+    if is_offline(access.offline):
+        snapshot, commit = cache.from_cache(repo_id, access.revision, access.cache_dir, weights)
+    else:
+        commit = lookup.resolve_commit(repo_id, access)
+        snapshot = _download_commit(repo_id, commit, access, weights)
+        if commit != access.revision:
+            _record_revision(snapshot, access.revision or "main", repo_id)
     name = f"{repo_id}@{commit[:8]}"
     try:
         return open_package(snapshot, name, weights=weights, links=True), commit
@@ -125,7 +111,5 @@ def download_package(repo_id: str, access: Access, *, weights: bool = True) -> t
         if access.force or is_offline(access.offline):
             raise
         log.warning("%s Fetching it again.", error)
-    snapshot, _ = download_snapshot(
-        repo_id, replace(access, revision=commit, force=True), weights=weights
-    )
+    snapshot = _download_commit(repo_id, commit, replace(access, force=True), weights)
     return open_package(snapshot, name, weights=weights, links=True), commit

@@ -35,7 +35,6 @@ def resolve_commit(repo_id: str, access: Access) -> str:
             if any.
     """
     revision, token = access.revision, access.token
-    cache.check_names(repo_id, revision)
     if revision and cache.is_commit(revision):
         return revision
     try:

@@ -99,9 +99,11 @@ def push(
         raise errors.PublishRefusedError("a pull request cannot have a tag. Leave out one of them.")
     package = open_package(source)
     check_publishable(package)
-    content = _address_card(_read_files(package), repo_id)
+    content = _read_files(package)
+    card = with_repo_id(content[CARD].decode("utf-8", "surrogateescape"), repo_id)
+    content = _with_card(content, card.encode("utf-8", "surrogateescape"))
     repo_url = f"{constants.ENDPOINT}/{repo_id}"
-    new_prefix = "New "
+    is_private, new_prefix = private is None or bool(private), "New "
     try:
         head = _get_head(repo_id, branch, token)
     except HubUnreachableError as error:
@@ -111,10 +113,8 @@ def push(
         new_prefix = ""
         if announce is not None:
             announce(f"{error} So it is unknown whether {repo_url} exists, and what it contains.")
-    _check_visibility(head, private)
-    if not replace:
-        _check_same_weights(head, content)
-    content, card_notes = _merge_remote_card(content, repo_id, head.commit, head.tree, token)
+    _check_target(head, is_private, replace, content)
+    content, card_notes = _merge_remote_card(content, head)
     files, deleted = _diff_files(content, head)
     tagged_commit = _get_tagged_commit(repo_id, tag, token) if tag and head.commit else None
     if tagged_commit and (files or deleted or tagged_commit != head.commit):
@@ -122,7 +122,6 @@ def push(
             f"Tag '{tag}' of {repo_id} already exists, at {tagged_commit[:8]}. Nothing was "
             "published. Choose another tag."
         )
-    is_private = _is_private(private)
     visibility = "private" if is_private else "public"
     if announce is not None:
         announce(
@@ -146,9 +145,7 @@ def push(
         head = _get_head(repo_id, branch, token)
         if not head.commit:
             raise HubUnreachableError(f"{repo_url} was created but is not visible yet. Push again.")
-        _check_visibility(head, is_private)  # somebody else may just have created it
-        if not replace:
-            _check_same_weights(head, content)
+        _check_target(head, is_private, replace, content)  # somebody may just have created it
         files, deleted = _diff_files(content, head)
     commit, url = head.commit, f"{repo_url}/commit/{head.commit}"
     if files or deleted:
@@ -208,26 +205,20 @@ def _get_head(repo_id: str, branch: str | None, token: str | None) -> _BranchHea
     return _BranchHead(repo_id, branch, token, commit, private, new_branch, tree)
 
 
-def _check_visibility(head: _BranchHead, private: bool | None) -> None:
-    """Refuse a public repository unless one was asked for, and a private one if it was."""
-    if head.commit and head.private != _is_private(private):
+def _check_target(
+    head: _BranchHead, private: bool, replace: bool, content: Mapping[str, bytes]
+) -> None:
+    """Refuse another visibility, and without ``replace`` all but a package with these weights."""
+    if head.commit and head.private != private:
         visibility, verb = ("private", "leave out") if head.private else ("public", "give")
         raise errors.PublishRefusedError(
             f"{head.repo_id} exists and is {visibility}, which publishing does not change. Nothing "
             f"was sent. Change it at {constants.ENDPOINT}/{head.repo_id}/settings, or {verb} "
             "--public (private=False in Python)."
         )
-
-
-def _is_private(private: bool | None) -> bool:
-    return private is None or bool(private)
-
-
-def _check_same_weights(head: _BranchHead, content: Mapping[str, bytes]) -> None:
-    """Refuse a repository that holds anything but a package with these weights."""
     weights = head.tree.get(cache.WEIGHTS_FILE)
     is_empty = head.tree.keys() <= {".gitattributes"}  # which the Hub puts in a new repository
-    if not is_empty and not (weights and has_content(weights, content[cache.WEIGHTS_FILE])):
+    if not (replace or is_empty or (weights and has_content(weights, content[cache.WEIGHTS_FILE]))):
         raise RepositoryTakenError(
             f"{head.repo_id} holds other {'weights' if weights else 'files'}, at "
             f"{head.commit[:8]}; they were not replaced."
@@ -304,12 +295,6 @@ def _create_commit(
     ) from cause
 
 
-def _address_card(content: Mapping[str, bytes], repo_id: str) -> dict[str, bytes]:
-    """Return the files of a package, with a card whose examples load it from this repository."""
-    card = with_repo_id(content[CARD].decode("utf-8", "surrogateescape"), repo_id)
-    return _with_card(content, card.encode("utf-8", "surrogateescape"))
-
-
 def _with_card(content: Mapping[str, bytes], card: bytes) -> dict[str, bytes]:
     if card == content[CARD]:
         return dict(content)
@@ -318,23 +303,14 @@ def _with_card(content: Mapping[str, bytes], card: bytes) -> dict[str, bytes]:
 
 
 def _merge_remote_card(
-    content: Mapping[str, bytes],
-    repo_id: str,
-    commit: str,
-    tree: Mapping[str, Any],
-    token: str | None,
+    content: Mapping[str, bytes], head: _BranchHead
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files to publish, and lines that say what becomes of the Hub's card.
-
-    Args:
-        content: the files of the package, by path.
-        repo_id, commit: what it is pushed onto.
-        tree: the client's file info for each path of that commit.
-        token: instead of the stored one.
 
     Raises:
         PublishRefusedError: the Hub's card cannot be parsed, so its terms might be lost.
     """
+    repo_id, commit, tree, token = head.repo_id, head.commit, head.tree, head.token
     if CARD not in tree or has_content(tree[CARD], content[CARD]):
         return dict(content), []
     remote = read_remote_file(repo_id, commit, CARD, token)

@@ -7,9 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
+from registry.runtime import shell
 from zoo.catalog.entry import Entry
 from zoo.errors import AccessError, HubUnreachableError, ZooError
 from zoo.hub import cache, upload
+
+Status = Literal["published", "would be published", "unchanged", "skipped", "refused"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,7 +21,7 @@ class EntryPushResult:
 
     name: str
     repo_id: str
-    status: Literal["published", "would be published", "unchanged", "skipped", "refused"]
+    status: Status
     reason: str = ""  # why it was skipped or refused
     commit: str = ""  # that holds the package, if one does
     visibility: str = ""  # private or public; empty if it was skipped or refused
@@ -66,18 +69,13 @@ def _push_entry(
         result = upload.push(folder, repo_id, replace=False, dry_run=dry_run, **options)
     except (AccessError, HubUnreachableError):
         raise
-    except upload.RepositoryTakenError as error:
-        from registry.runtime import shell  # here, as importing registry loads mmengine
-
-        flags = ["--public"] if options.get("private") is False else []
-        command = shell.join(["keypoint-zoo", "push", str(folder), repo_id, *flags])
-        return EntryPushResult(
-            entry.name, repo_id, "refused", f"{error} To replace them: {command}"
-        )
     except ZooError as error:
-        return EntryPushResult(entry.name, repo_id, "refused", str(error))
-    done: Literal["published", "would be published"] = (
-        "would be published" if dry_run else "published"
-    )
-    status = done if result.changed else "unchanged"
+        reason = str(error)
+        if isinstance(error, upload.RepositoryTakenError):
+            flags = ["--public"] if options.get("private") is False else []
+            command = shell.join(["keypoint-zoo", "push", str(folder), repo_id, *flags])
+            reason += f" To replace them: {command}"
+        return EntryPushResult(entry.name, repo_id, "refused", reason)
+    status: Status = "would be published" if dry_run else "published"
+    status = status if result.changed else "unchanged"
     return EntryPushResult(entry.name, repo_id, status, "", result.commit, result.visibility)
