@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 import numpy as np
 
-from components.data.binary.encodings import masked_crc32c, read_varint
+from components.data.binary.encodings import iter_fields, masked_crc32c
 from components.data.media.files import natural_sort_key
 from components.data.sources.train_test_videos import LAYOUT, find_split_videos, iter_clip_frames
 from registry.raw import About, RawClip
@@ -156,20 +156,4 @@ def read_bytes_features(path: str | Path, start: int, length: int) -> dict[str, 
 
 def _iter_fields(data: memoryview, number: int) -> Iterator[memoryview]:
     """Yield the length-delimited fields of a message that have this number."""
-    offset = 0
-    while offset < len(data):
-        tag, offset = read_varint(data, offset)
-        wire_type = tag & 7
-        if wire_type == 2:
-            length, offset = read_varint(data, offset)
-            if offset + length > len(data):
-                raise ValueError("a field is longer than its message")
-            if tag >> 3 == number:
-                yield data[offset : offset + length]
-            offset += length
-        elif wire_type == 0:
-            _, offset = read_varint(data, offset)
-        elif wire_type in (1, 5):
-            offset += 8 if wire_type == 1 else 4
-        else:
-            raise ValueError(f"unknown wire type {wire_type}")
+    return (v for key, v in iter_fields(data) if key == number and not isinstance(v, int))

@@ -213,11 +213,12 @@ def _iter_tensor_problems(tensors: Any, label: str) -> Iterator[str]:
     for name, value in tensors.items():
         if not isinstance(name, str):
             yield f"{label} must have names as keys, but has {str(name)[:40]!r}"
-        if not _is_dense_tensor(value):
+        if not is_dense_tensor(value):
             yield f"{label} must hold plain tensors, but '{str(name)[:80]}' is not one"
 
 
-def _is_dense_tensor(value: Any) -> bool:
+def is_dense_tensor(value: Any) -> bool:
+    """Return whether this is a dense CPU tensor: not sparse, quantized or on the meta device."""
     return (
         isinstance(value, Tensor)
         and value.layout is torch.strided
@@ -244,7 +245,7 @@ def _iter_optimizer_problems(optimizer: Any, is_adam: bool) -> Iterator[str]:
         and isinstance(parameter_state, dict)
         and parameter_state.keys()
         in ({"step", *ADAM_MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
-        and all(map(_is_dense_tensor, parameter_state.values()))
+        and all(map(is_dense_tensor, parameter_state.values()))
         for key, parameter_state in state.items()
     ):
         yield f"the optimizer's 'state' must hold step, {', '.join(ADAM_MOMENTS)} of each parameter"
@@ -375,14 +376,14 @@ def _unpack_rng_state(state: Any) -> tuple[Tensor, list[Tensor], Any, Any]:
     version, internal_state, gauss_next = state["python"]
     cuda = state["cuda"]
     valid = (
-        _is_dense_tensor(state["torch"])
+        is_dense_tensor(state["torch"])
         and isinstance(cuda, list)
-        and all(_is_dense_tensor(v) and (v.dtype, v.shape) == (torch.uint8, (16,)) for v in cuda)
+        and all(is_dense_tensor(v) and (v.dtype, v.shape) == (torch.uint8, (16,)) for v in cuda)
         and (
             "mps" not in state
-            or (_is_dense_tensor(state["mps"]) and state["mps"].dtype == torch.uint8)
+            or (is_dense_tensor(state["mps"]) and state["mps"].dtype == torch.uint8)
         )
-        and _is_dense_tensor(keys)
+        and is_dense_tensor(keys)
         and (keys.dtype, keys.shape) == (torch.int64, (624,))
         and 0 <= int(keys.min()) <= int(keys.max()) < 2**32
         and _is_count(position)

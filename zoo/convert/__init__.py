@@ -128,17 +128,15 @@ def install_official(entry: Entry) -> Path:
     url = entry.checkpoint["url"]
     terms = describe_terms(entry)
     write_line(terms)
-    if digest := entry.checkpoint.get("sha256"):
-        location = f"{url}#sha256={digest}"
-    else:
-        location = url
+    digest = entry.checkpoint.get("sha256")
+    if not digest:
         write_line("No digest of this file is known, so it is checked only for its form.")
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary, entry.name)
         try:
             convert(
                 entry.converter,
-                location,
+                f"{url}#sha256={digest}" if digest else url,
                 folder,
                 license=installer.UNKNOWN_LICENSE,
                 config=entry.name,

@@ -10,8 +10,6 @@ from torch import Tensor
 
 from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
-NETWORKS = ("model",)
-
 
 def _rename_decoder_layer(match: re.Match[str]) -> str:
     """Rename a decoder layer; a stage is convolution, norm, ReLU, convolution, norm, ReLU."""
@@ -38,7 +36,7 @@ RULES: dict[str, Rules] = {
 
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
     """Rename the keys of the state dict ``model``; see :func:`rename_all`."""
-    return rename_all(states, RULES, NETWORKS)
+    return rename_all(states, RULES, ("model",))
 
 
 def load(path: str | Path) -> State:

@@ -14,11 +14,12 @@ import re
 import struct
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.binary.encodings import masked_crc32c, read_varint
+from components.data.binary.encodings import iter_fields, masked_crc32c, read_varint
 from registry.errors import ConfigError
 
 TABLE_MAGIC = 0xDB4775248B80FB57
@@ -30,7 +31,8 @@ FLOAT32 = 1  # in the enumeration DataType
 NUM_SHARDS, ENDIANNESS = 1, 2
 DTYPE, SHAPE, SHARD_ID, OFFSET, SIZE, CHECKSUM, SLICES = range(1, 8)
 
-Fields = dict[int, list[int | bytes]]  # field number -> its values
+Fields = dict[int, Any]  # by field number; one that is 0 is left out
+DAMAGE_ERRORS = (ValueError, LookupError, TypeError, struct.error)
 
 
 def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[np.float32]]:
@@ -51,26 +53,31 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
         )
     try:
         entries = dict(_iter_entries(index.read_bytes()))
-        num_shards = _count_shards(entries.pop(b"", None))
-        selected = {k.decode(): _parse_fields(v) for k, v in entries.items() if select(k.decode())}
-    except (ValueError, LookupError, struct.error) as error:
+        if b"" not in entries:
+            raise ValueError("it has no header")
+        header = dict(iter_fields(entries.pop(b"")))
+        if header.get(ENDIANNESS):
+            raise ValueError("its numbers are big-endian")
+        selected = {k.decode(): v for k, v in entries.items() if select(k.decode())}
+    except DAMAGE_ERRORS as error:
         raise ConfigError(
             f"{index} is not an index of a TensorFlow checkpoint, or is damaged: {error}. Copy or "
             "download it again."
         ) from error
     arrays: dict[str, NDArray[np.float32]] = {}
     remaining_bytes = sum(file.stat().st_size for file in data_files.values())
-    for name, entry in selected.items():
+    for name, message in selected.items():
         try:
-            shard = _get_number(entry, SHARD_ID)
+            entry = dict(iter_fields(message))
+            shard, num_shards = entry.get(SHARD_ID, 0), header.get(NUM_SHARDS, 0)
             file = data_files.get(f"data-{shard:05d}-of-{num_shards:05d}")
             if file is None:
                 raise ValueError(f"it is in file {shard} of {num_shards}, which is missing")
-            remaining_bytes -= _get_number(entry, SIZE)
+            remaining_bytes -= entry.get(SIZE, 0)
             if remaining_bytes < 0:
                 raise ValueError("tensors overlap")
             arrays[name] = _read_tensor(entry, file)
-        except (ValueError, LookupError, struct.error) as error:
+        except DAMAGE_ERRORS as error:
             raise ConfigError(
                 f"{index}: cannot read '{name}': {error}. Copy or download it again."
             ) from error
@@ -146,53 +153,15 @@ def _read_handle(data: bytes, position: int) -> tuple[tuple[int, int], int]:
     return (offset, size), position
 
 
-def _parse_fields(data: bytes) -> Fields:
-    """Return the fields of a protocol buffer: numbers, and bytes that are not parsed."""
-    fields: Fields = {}
-    position = 0
-    while position < len(data):
-        tag, position = read_varint(data, position)
-        value: int | bytes
-        if tag & 7 == 0:
-            value, position = read_varint(data, position)
-        else:
-            if tag & 7 not in (1, 2, 5):
-                raise ValueError("a field has an unknown type")
-            length, position = (
-                read_varint(data, position) if tag & 7 == 2 else ({1: 8, 5: 4}[tag & 7], position)
-            )
-            if position + length > len(data):
-                raise ValueError("a field is beyond its end")
-            value, position = data[position : position + length], position + length
-        fields.setdefault(tag >> 3, []).append(value)
-    return fields
-
-
-def _get_number(fields: Fields, key: int) -> int:
-    """Return a field as a number; 0 if it is missing."""
-    value = fields.get(key, [0])[-1]
-    return value if isinstance(value, int) else int.from_bytes(value, "little")
-
-
-def _count_shards(header: bytes | None) -> int:
-    fields = _parse_fields(header or b"")
-    if header is None or _get_number(fields, ENDIANNESS):
-        raise ValueError("its numbers are big-endian" if header else "it has no header")
-    return _get_number(fields, NUM_SHARDS)
-
-
 def _read_tensor(entry: Fields, file: Path) -> NDArray[np.float32]:
-    if _get_number(entry, DTYPE) != FLOAT32:
+    if entry.get(DTYPE, 0) != FLOAT32:
         raise ValueError("it is not float32")
     if SLICES in entry:
         raise ValueError("it is stored in slices")
-    shape: list[int] = []
-    for message in entry.get(SHAPE, []):
-        for size in _parse_fields(message).get(2, []) if isinstance(message, bytes) else [0]:
-            if not isinstance(size, bytes):
-                raise ValueError("a shape has an unknown type")
-            shape.append(_get_number(_parse_fields(size), 1))
-    offset, size = _get_number(entry, OFFSET), _get_number(entry, SIZE)
+    shape = [
+        dict(iter_fields(v)).get(1, 0) for k, v in iter_fields(entry.get(SHAPE, b"")) if k == 2
+    ]
+    offset, size = entry.get(OFFSET, 0), entry.get(SIZE, 0)
     if len(shape) > MAX_RANK or size != 4 * math.prod(shape):
         raise ValueError(f"its shape {tuple(shape)} does not match its {size} bytes")
     if offset + size > file.stat().st_size:
@@ -200,6 +169,6 @@ def _read_tensor(entry: Fields, file: Path) -> NDArray[np.float32]:
     with file.open("rb") as stream:
         stream.seek(offset)
         data = stream.read(size)
-    if masked_crc32c(data) != _get_number(entry, CHECKSUM):
+    if masked_crc32c(data) != entry.get(CHECKSUM, 0):
         raise ValueError("its checksum is wrong")
     return np.frombuffer(data, "<f4").reshape(shape).astype(np.float32)

@@ -12,6 +12,7 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError
+from registry.io.checkpoint import is_dense_tensor
 from registry.io.external_weights import read_weights
 
 State = dict[str, Tensor]
@@ -67,12 +68,6 @@ def _is_zip_bomb(path: Path) -> bool:
         return False
     compressed = any(record.compress_type != ZIP_STORED for record in records)
     return compressed or sum(record.file_size for record in records) > path.stat().st_size
-
-
-def is_dense_tensor(value: Any) -> bool:
-    """Return whether this is a dense CPU tensor: not sparse, quantized or on the meta device."""
-    is_strided = isinstance(value, Tensor) and value.layout == torch.strided
-    return is_strided and value.device.type == "cpu" and not value.is_quantized
 
 
 def is_state_dict(value: Any) -> bool:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Any
+
 CRC32C_POLYNOMIAL = 0x82F63B78  # Castagnoli's, reflected
 
 
@@ -47,3 +50,27 @@ def read_varint(data: bytes | memoryview, offset: int) -> tuple[int, int]:
         if byte < 0x80:
             return value, offset + index + 1
     raise ValueError("a number has no end")
+
+
+def iter_fields(data: bytes | memoryview) -> Iterator[tuple[int, Any]]:
+    """Yield the number and the value of each field of a protocol buffer: an integer, or bytes.
+
+    Raises:
+        ValueError: a field has an unknown type, or does not end within the data.
+    """
+    offset = 0
+    while offset < len(data):
+        tag, offset = read_varint(data, offset)
+        wire_type = tag & 7
+        if wire_type not in (0, 1, 2, 5):
+            raise ValueError(f"unknown wire type {wire_type}")
+        if wire_type == 0:
+            value, offset = read_varint(data, offset)
+            yield tag >> 3, value
+            continue
+        fixed = {1: 8, 5: 4}.get(wire_type)
+        length, start = (fixed, offset) if fixed else read_varint(data, offset)
+        if (offset := start + length) > len(data):
+            raise ValueError("a field is longer than its message")
+        content = data[start:offset]
+        yield tag >> 3, int.from_bytes(content, "little") if fixed else content
