@@ -141,16 +141,11 @@ def run(
         notice(f"Label in your browser, at this address. Every click is saved to {session.file}.")
         serve(PAGE, session.handle_request, session.file)
     count = len(session.points)
-    lines = [
-        f"{session.file}: {count} {'frame has' if count == 1 else 'frames have'} points",
-        *(f"{file}: the labels of a removed point" for file in session.backups),
-    ]
+    lines = [f"{session.file}: {count} {'frame has' if count == 1 else 'frames have'} points"]
     if session.empty:
-        lines.insert(
-            1,
-            f"{Path(data, EMPTY_FILE)}: {format_count(len(session.empty), 'frame')} "
-            "marked as empty",
-        )
+        marked = format_count(len(session.empty), "frame")
+        lines.append(f"{Path(data, EMPTY_FILE)}: {marked} marked as empty")
+    lines += [f"{file}: the labels of a removed point" for file in session.backups]
     if session.unfinished:
         lines.append(_describe_unfinished(len(session.unfinished)))
     if count:

@@ -29,7 +29,7 @@ def run(folder: str) -> CommandResult:
     from components.data.store.validate import validate_store
     from registry.findings import as_finding
     from registry.wording import format_count
-    from zoo.commands.prepare import find_configs_using
+    from zoo.catalog.config_search import find_configs_with
     from zoo.training.labels.label_table import LABELS_FILE
     from zoo.training.labels.marks import read_empty
 
@@ -63,7 +63,7 @@ def run(folder: str) -> CommandResult:
     lines += [*report.faults, *report.remarks]
     if report.skipped:
         lines.append(f"left out: {len(report.skipped)}, such as {': '.join(report.skipped[0])}")
-    configs = find_configs_using(str(report.about.get("reader")))
+    configs = find_configs_with(f"data/{report.about.get('reader')}")
     incomplete = report.faults or any(each.code == "partial_release" for each in report.remarks)
     if configs:
         lines.append(f"{'affects' if incomplete else 'used by'} {', '.join(configs)}")

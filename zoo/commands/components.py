@@ -17,6 +17,13 @@ import textwrap
 from dataclasses import asdict
 from typing import Any
 
+from registry import plugins
+from registry.docstrings import get_docstring, read_component_doc
+from registry.errors import ConfigError, did_you_mean
+from registry.protocols import PROTOCOLS
+from registry.roles import ROLES
+from zoo.catalog.config_search import find_configs_with
+from zoo.catalog.index import all_entries
 from zoo.cli.output import CommandResult, UsageError
 
 # patterns of the line breaks to keep in these sections; all other text is wrapped
@@ -46,9 +53,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(name: str | None = None, config: str | None = None) -> CommandResult:
     """Run the command; without a config, it imports no component."""
-    from registry.errors import did_you_mean
-    from registry.roles import ROLES
-
     if config is not None:
         return _list_fitting(config, name)
     if name is None:
@@ -59,9 +63,9 @@ def run(name: str | None = None, config: str | None = None) -> CommandResult:
     if role in ROLES and name in ROLES[role].names():
         return _describe_component(name)
     if role in ROLES:
-        hint = did_you_mean(name, _component_names(role))
+        hint = did_you_mean(name, ROLES[role].names())
         raise UsageError(f"there is no {ROLES[role].singular} '{name}'.{hint}")
-    known = [full for role in ROLES for full in _component_names(role)]
+    known = [full for role in ROLES for full in ROLES[role].names()]
     matches = [full for full in known if full.endswith(f"/{name}")]
     hint = f" Did you mean '{matches[0]}'?" if matches else did_you_mean(name, ROLES)
     raise UsageError(f"there is no role or component '{name}'.{hint}")
@@ -73,7 +77,6 @@ def _list_fitting(config: str, slot: str | None) -> CommandResult:
     from registry.composition.misfit import find_parts
     from registry.config.loader import load_config
     from registry.config.swaps import get_probe_size
-    from registry.errors import did_you_mean
     from registry.ports import get_connector
     from registry.runtime.progress import track_progress
 
@@ -108,13 +111,11 @@ def _list_fitting(config: str, slot: str | None) -> CommandResult:
 
 
 def _list_roles() -> CommandResult:
-    from registry import plugins
-    from registry.roles import ROLES
 
     rows, lines, problems = [], [], plugins.ignored_entry_points(ROLES)
     for role in ROLES:
         builtin, from_plugins = [], []
-        for name in _component_names(role):
+        for name in ROLES[role].names():
             entries = plugins.find_entry_points(name)
             if not entries:
                 builtin.append(name.partition("/")[2])
@@ -124,9 +125,7 @@ def _list_roles() -> CommandResult:
             )
             if isinstance(doc := _read_doc(name), str):
                 problems.append(doc)
-        rows.append(
-            {"role": role, "meaning": _describe_role(role), "names": _component_names(role)}
-        )
+        rows.append({"role": role, "meaning": _describe_role(role), "names": ROLES[role].names()})
         lines += [
             *_wrap(f"{role}: {_describe_role(role)}", "", "    "),
             *_wrap(", ".join(builtin), "  "),
@@ -139,10 +138,9 @@ def _list_roles() -> CommandResult:
 
 
 def _list_components(role: str) -> CommandResult:
-    from registry.protocols import PROTOCOLS
 
     rows, lines = [], _wrap(f"{role}: {_describe_role(role)}", "", "    ")
-    for name in _component_names(role):
+    for name in ROLES[role].names():
         doc, provider = _read_doc(name), _find_provider(name)
         summary = f"broken: {doc}" if isinstance(doc, str) else doc.summary
         rows.append({"name": name, "provider": provider, "summary": summary})
@@ -154,7 +152,6 @@ def _list_components(role: str) -> CommandResult:
 
 
 def _describe_component(name: str) -> CommandResult:
-    from registry.docstrings import read_component_doc
 
     doc, provider, configs = read_component_doc(name), _find_provider(name), _find_configs(name)
     papers = _find_citations(doc.sections.get("Source", ""))
@@ -205,25 +202,13 @@ def _describe_component(name: str) -> CommandResult:
     return CommandResult(document, lines)
 
 
-def _component_names(role: str) -> list[str]:
-    from registry.roles import ROLES
-
-    return ROLES[role].names()
-
-
 def _describe_role(role: str) -> str:
     """Return what the components of a role do: the first line of its protocol."""
-    from registry.docstrings import get_docstring
-    from registry.protocols import PROTOCOLS
-
     return _strip_markup(get_docstring(PROTOCOLS[role][0]).splitlines()[0])
 
 
 def _read_doc(name: str) -> Any:
     """Return a component's documentation or, if the component is broken, the error message."""
-    from registry.docstrings import read_component_doc
-    from registry.errors import ConfigError
-
     try:
         return read_component_doc(name)
     except ConfigError as error:
@@ -231,7 +216,6 @@ def _read_doc(name: str) -> Any:
 
 
 def _find_provider(name: str) -> str:
-    from registry import plugins
 
     return (
         ", ".join(map(plugins.distribution_name, plugins.find_entry_points(name))) or "keypoint-zoo"
@@ -240,17 +224,12 @@ def _find_provider(name: str) -> str:
 
 def _find_configs(name: str) -> list[str]:
     """Return the names of the zoo's configs, including those of plugins, that use ``name``."""
-    from zoo.catalog.config_search import find_configs_with
-    from zoo.catalog.index import all_entries
-
     folders = {entry.config.parent for entry in all_entries().values() if entry.config}
     return find_configs_with(name, folders)
 
 
 def _find_citations(source: str) -> dict[str, str]:
     """Return the citation of each paper in a ``Source``, if an entry has it."""
-    from zoo.catalog.index import all_entries
-
     keys = dict.fromkeys(part.split()[0] for part in source.split(";") if part.split())
     citations = {}
     for key in keys:

@@ -278,12 +278,14 @@ def _list_datasets(name: str | None) -> CommandResult:
     """List the datasets, or describe one."""
     from components.data.sources.native_datasets import ABOUT
     from registry.roles import READERS
+    from zoo.catalog.config_search import find_configs_with
 
     rows = []
     for dataset in _dataset_names():
         if name in (None, dataset):
             about = ABOUT.get(dataset) or READERS.get(f"readers/{dataset}").about
-            rows.append({"name": dataset, **vars(about), "configs": find_configs_using(dataset)})
+            configs = find_configs_with(f"data/{dataset}")
+            rows.append({"name": dataset, **vars(about), "configs": configs})
     if name is None:
         lines = format_table([("NAME", "DATA", "SIZE", "CONFIGS"), *map(_format_row, rows)])
         return CommandResult({"sets": rows}, [*lines, "", "More: keypoint-zoo prepare --list NAME"])
@@ -314,10 +316,3 @@ def _dataset_names() -> list[str]:
 
 def _format_row(row: Mapping[str, Any]) -> tuple[str, ...]:
     return row["name"], row["title"], row["size"] or "-", str(len(row["configs"]))
-
-
-def find_configs_using(name: str) -> list[str]:
-    """Return the shipped configs that read ``data/<name>``."""
-    from zoo.catalog.config_search import find_configs_with
-
-    return find_configs_with(f"data/{name}")

@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from typing import Any
 
 from zoo.cli.output import (
     CFG_OPTIONS,
@@ -75,13 +76,10 @@ def run(
     config: str,
     work_dir: str | None,
     data: str | None,
-    resume: str | None,
     amp: bool,
-    launcher: str,
     cfg_options: Sequence[str],
-    device: str | None = None,
-    rehearse: str | None = None,
-    download: bool = False,
+    rehearse: str | None,
+    **arguments: Any,
 ) -> CommandResult:
     """Run the command."""
     from registry.config.loader import load_config
@@ -98,21 +96,12 @@ def run(
     check_data_choice(data, clips)
     folder = choose_work_dir(cfg, work_dir, bool(clips))
     try:
-        result = train(
-            cfg,
-            work_dir=folder,
-            resume=resume,
-            rehearse=clips,
-            download=download,
-            device=device,
-            launcher=launcher,
-            verbose=False,
-        )
+        result = train(cfg, work_dir=folder, rehearse=clips, verbose=False, **arguments)
     except KeyboardInterrupt as interrupt:
         if not isinstance(stop := interrupt.__cause__, Interrupted):
             raise
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
-        flags += ["--device", device] if device else []
+        flags += ["--device", arguments["device"]] if arguments["device"] else []
         flags += [] if rehearse is None else ["--rehearse", *filter(None, [rehearse])]
         command = resume_command(
             config, folder, *flags, options=cfg_options, program=program_for(cfg)

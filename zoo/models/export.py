@@ -162,6 +162,7 @@ def export(
     framing = (
         model.preprocess.to_record() if isinstance(model, Model) and model.preprocess else None
     )
+    window_keys = ("window_scale", "area_scale") if isinstance(model, Student) else ()
     with torch.no_grad():
         net = _wrap_for_export(model, part, test_images)
         description = {
@@ -172,7 +173,7 @@ def export(
             **({"preprocess": without_local_finder(framing)} if framing else {}),
             "range": [0, 1],
             "takes_crops": takes_crops,
-            **(_describe_window(model) if isinstance(model, Student) else {}),
+            **{key: float(getattr(model, key)) for key in window_keys},
             "keypoints": getattr(model, "keypoints", None),
         }
         batches = _make_test_batches(net.inputs, test_images, generator)
@@ -191,7 +192,7 @@ def export(
                     f"{torch.__version__}: {_first_line(error)}"
                 ) from error
             differences = _max_differences(net.outputs, read(draft), batches, expected)
-            worst = max(differences, key=lambda name: _nan_last(differences[name]))
+            worst = net.outputs[np.argmax(list(differences.values()))]  # NaN counts as the largest
             if not differences[worst] <= TOLERANCE[part]:
                 raise IntegrityError(
                     f"{out.name} does not compute what the model does: {worst} differs by "
@@ -249,10 +250,9 @@ def _get_image_size(model: nn.Module, images: Tensor | None) -> ImageSize:
 def _generate_images(size: ImageSize) -> Tensor:
     from components.datasets.puppets import Puppets
 
-    dataset = Puppets(
-        split="test", clips=max(CHECK_BATCH_SIZES), frames_per_clip=2, image_size=size
-    )
-    images = np.stack([dataset.image(2 * i) for i in range(max(CHECK_BATCH_SIZES))])
+    count = max(CHECK_BATCH_SIZES)
+    dataset = Puppets(split="test", clips=count, frames_per_clip=2, image_size=size)
+    images = np.stack([dataset.image(2 * i) for i in range(count)])
     return torch.from_numpy(images).permute(0, 3, 1, 2).float() / 255
 
 
@@ -305,13 +305,9 @@ def _max_differences(
             raise IntegrityError(
                 f"the exported file fails on a batch of {len(batch[0])}: {_first_line(error)}"
             ) from error
-        for name, actual_output, expected_output in zip(names, actual, outputs, strict=True):
-            difference = (
-                (actual_output - expected_output).abs().max().item()
-                if actual_output.shape == expected_output.shape
-                else float("inf")
-            )
-            differences[name] = max(differences[name], difference, key=_nan_last)
+        for name, found, wanted in zip(names, actual, outputs, strict=True):
+            difference = (found - wanted).abs().max() if found.shape == wanted.shape else math.inf
+            differences[name] = float(np.maximum(differences[name], float(difference)))
     return differences
 
 
@@ -319,11 +315,6 @@ def _first_line(error: Exception) -> str:
     """Return the first line of an error, without colours; its cause has the rest."""
     first = str(error).strip().partition("\n")[0]
     return f"{type(error).__name__}: " + re.sub(r"\x1b\[\d*m", "", first)
-
-
-def _nan_last(difference: float) -> tuple[bool, float]:
-    """Return a sort key under which NaN is the largest difference."""
-    return math.isnan(difference), difference
 
 
 def _get_backend(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., Any]]:
@@ -398,7 +389,3 @@ def _read_onnx(file: Path) -> Any:
         return [torch.from_numpy(array) for array in session.run(None, arrays)]
 
     return run
-
-
-def _describe_window(student: Student) -> dict[str, float]:
-    return {"window_scale": float(student.window_scale), "area_scale": float(student.area_scale)}

@@ -5,18 +5,19 @@ from __future__ import annotations
 import copy
 import math
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
+from registry.config.edits import walk
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
+from registry.errors import ConfigError
 from registry.image_size import as_pair
 from registry.io import checkpoint
-from registry.io.checkpoint import upgrade_state_dict
 from registry.io.run_record import read_framing
 from registry.migrations.configs import migrate_architecture
 from registry.migrations.runs import read_package_framing
@@ -41,7 +42,6 @@ from zoo.package.schema import check_conditions
 
 # A backbone is built whole before the layers after those in use are removed; a ViT-B fits.
 MAX_PRUNED_ELEMENTS = 1 << 27
-MAX_LISTED_KEYS = 3  # per type of mismatch, in a message
 
 
 def load(
@@ -95,7 +95,8 @@ def load(
         model = load_package(
             located.package, entry=located.entry, overrides=overrides, access=options
         )
-        _apply_entry(model)
+        if (finder := model.entry.finder) and model.preprocess and model.preprocess.finder is None:
+            model.preprocess = replace(model.preprocess, finder={"type": finder})
     if overrides:
         model.overrides = dict(overrides)
     model = model.to(device=device, dtype=dtype or torch.float32).train(train)
@@ -168,24 +169,12 @@ def load_package(
     # a backbone's file also has layers that the model lacks, such as a classifier
     referenced = {key: pretrained[key] for key in model.state_dict() if key in pretrained}
     _load_weights(
-        model,
-        referenced | read_tensors(package.weights),
-        architecture=package.config["architecture"],
-        name=package.config["name"],
-        overrides=overrides,
+        model, referenced | read_tensors(package.weights), package.config["name"], overrides
     )
     model.ood_detector = load_ood_detector(package.config.get("usual"))
-    to_channels_last(model.eval())
     if not overrides:  # otherwise it is the caller's model, not the package's
         _check_inference(model, package, num_elements)
     return model
-
-
-def _apply_entry(model: Model) -> None:
-    """Give a model whose package names no finder the one that its entry names."""
-    entry, preprocess = model.entry, model.preprocess
-    if entry.finder and preprocess is not None and preprocess.finder is None:
-        model.preprocess = replace(preprocess, finder={"type": entry.finder})
 
 
 def best_device() -> str:
@@ -200,18 +189,13 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None) -> Model:
     with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
         framing = read_framing(run.config, state, run.checkpoint.parent)
         model = _build_from_config(run.config, run.entry(), overrides, framing)
-    _load_weights(
-        model,
-        _drop_training_only(model, checkpoint.model_weights(state)),
-        architecture=get_architecture(run.config),
-        name=str(run.checkpoint),
-        overrides=overrides,
-    )
+    weights = checkpoint.model_weights(state)  # also of parts that inference lacks, such as critics
+    weights = {key: value for key, value in weights.items() if not _is_training_only(model, key)}
+    _load_weights(model, weights, str(run.checkpoint), overrides)
     model.keypoints["edges"] = [list(edge) for edge in model.limbs()]  # they may be learned
     model.ood_detector = load_ood_detector(run.checkpoint.parent / "usual.json")
     model._weights_file = run.checkpoint.absolute()
     model.run_config = _with_overrides(run.config, overrides or {})
-    to_channels_last(model.eval())
     return model
 
 
@@ -258,7 +242,8 @@ def _build_from_package(
     name = config["name"]
     message = f"'{name}': its architecture is much larger than its weights. Do not use it."
     max_elements = 4 * num_elements + (1 << 22)
-    if _has_pruned_backbone(architecture["args"]):
+    nodes = (node for _, node in walk(architecture) if isinstance(node, Mapping))
+    if any("weights" in node and node.get("layers") is not None for node in nodes):
         max_elements += MAX_PRUNED_ELEMENTS
     with ResourceLimits(message, max_elements, max_elements, trial=False):
         pipeline = build_architecture(architecture, name, config["plugins"])
@@ -273,15 +258,6 @@ def _build_from_package(
 
 def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:
     return package.num_values + sum(tensor.numel() for tensor in pretrained.values())
-
-
-def _has_pruned_backbone(node: Any) -> bool:
-    """Return whether an architecture uses only some ``layers`` of a pretrained backbone."""
-    if isinstance(node, Mapping):
-        if "weights" in node and node.get("layers") is not None:
-            return True
-        node = list(node.values())
-    return isinstance(node, list) and any(map(_has_pruned_backbone, node))
 
 
 def _check_inference(model: Model, package: Package, num_elements: int) -> None:
@@ -321,35 +297,17 @@ def _check_inference(model: Model, package: Package, num_elements: int) -> None:
 
 
 def _load_weights(
-    pipeline: nn.Module,
-    state: Mapping[str, Tensor],
-    *,
-    architecture: Mapping[str, Any],
-    name: str,
-    overrides: Mapping[str, Any] | None,
+    model: nn.Module, state: Mapping[str, Tensor], name: str, overrides: Mapping[str, Any] | None
 ) -> None:
-    """Compare the names, shapes and dtypes of a file's tensors with a pipeline's, and load them.
-
-    Args:
-        pipeline: receives the weights.
-        state: the file's state dict.
-        architecture, name, overrides: what the pipeline was built from, for the message.
-
-    Raises:
-        WeightsMismatchError: they differ; nothing was loaded.
-    """
-    expected, state = pipeline.state_dict(), upgrade_state_dict(pipeline, state)
-    mismatches = _find_mismatches(expected, state)
-    if any(mismatches.values()):
-        summary = ", ".join(_summarize(label, keys) for label, keys in mismatches.items() if keys)
-        message = (
-            f"Weights do not fit {architecture['type']} v{architecture['version']} of "
-            f"'{name}': {summary}."
-        )
-        if overrides:
-            message += f" Overrides: {dict(overrides)}."
-        raise WeightsMismatchError(f"{message} Nothing was loaded.")
-    pipeline.load_state_dict(state)
+    """Load a file's tensors; if they do not fit, load none and raise WeightsMismatchError."""
+    state = checkpoint.upgrade_state_dict(model, state)
+    try:
+        checkpoint.check_state_dict(state, model.state_dict(), f"'{name}'")
+    except ConfigError as error:
+        changes = f" Overrides: {dict(overrides)}." if overrides else ""
+        raise WeightsMismatchError(f"{error}{changes} Nothing was loaded.") from error
+    model.load_state_dict(state)
+    to_channels_last(model.eval())
 
 
 def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:
@@ -375,11 +333,6 @@ def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:
     return state
 
 
-def _drop_training_only(pipeline: nn.Module, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Return a checkpoint's state dict without the parts that inference lacks, such as critics."""
-    return {key: tensor for key, tensor in state.items() if not _is_training_only(pipeline, key)}
-
-
 def _is_training_only(pipeline: nn.Module, key: str) -> bool:
     """Return whether a key lies in a submodule that the pipeline has set to None."""
     module: Any = pipeline
@@ -390,35 +343,3 @@ def _is_training_only(pipeline: nn.Module, key: str) -> bool:
         if module is None:
             return True
     return False
-
-
-def _find_mismatches(
-    expected: Mapping[str, Tensor], state: Mapping[str, Tensor]
-) -> dict[str, list[str]]:
-    """Return descriptions of the tensors that do not fit, by type of mismatch."""
-    shapes, dtypes = [], []
-    for key, target in expected.items():
-        if key not in state:
-            continue
-        stored = state[key]
-        if stored.shape != target.shape:
-            shapes.append(f"{key}: file {_format_shape(stored)}, model {_format_shape(target)}")
-        if stored.is_floating_point() != target.is_floating_point():
-            dtypes.append(f"{key}: file {stored.dtype}, model {target.dtype}")
-    return {
-        "missing": [key for key in expected if key not in state],
-        "unexpected": [key for key in state if key not in expected],
-        "shapes": shapes,
-        "kinds": dtypes,
-    }
-
-
-def _summarize(label: str, mismatches: Sequence[str]) -> str:
-    listed = "; ".join(mismatches[:MAX_LISTED_KEYS])
-    if len(mismatches) > MAX_LISTED_KEYS:
-        listed += f"; + {len(mismatches) - MAX_LISTED_KEYS} more"
-    return f"{len(mismatches)} {label} ({listed})"
-
-
-def _format_shape(tensor: Tensor) -> str:
-    return "x".join(map(str, tensor.shape)) or "one number"

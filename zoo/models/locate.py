@@ -111,7 +111,8 @@ def locate(
     if reference.kind == "run":
         from registry.runtime import shell  # here, as importing registry loads mmengine
 
-        folder = shell.quote(str(_run_folder(reference.value)))
+        path = Path(reference.value)
+        folder = shell.quote(str(path.parent if path.suffix == ".pth" else path))
         raise NotAPackageError(
             f"'{ref}' is a run, not a package. Make a package: keypoint-zoo publish "
             f"{folder} --license L. Only zoo.load, predict, evaluate, "
@@ -166,11 +167,6 @@ def locate_backbones(package: Package, access: Access) -> dict[BackboneReference
     from zoo.hub.backbones import fetch_backbones
 
     return fetch_backbones(package.config, access)
-
-
-def _run_folder(path: str) -> Path:
-    """Return the folder of a run, given that folder or one of its checkpoints."""
-    return Path(path).parent if path.endswith(".pth") else Path(path)
 
 
 def open_installed(entry: Entry, weights: bool) -> Package:

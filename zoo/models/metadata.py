@@ -9,6 +9,7 @@ from typing import Any
 
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments
+from registry.config.edits import walk
 from registry.config.init_from import split_reference
 from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
@@ -171,12 +172,8 @@ def find_plugins(model: Any) -> list[dict[str, str]]:
 
 def find_types(node: Any) -> list[str]:
     """Return every ``type`` in an architecture, outer ones first."""
-    if isinstance(node, Mapping):
-        outer = [node["type"]] if "type" in node else []
-        return outer + [name for value in node.values() for name in find_types(value)]
-    if isinstance(node, (list, tuple)):
-        return [name for value in node for name in find_types(value)]
-    return []
+    nodes = (each for _, each in walk([node]) if isinstance(each, Mapping))
+    return [each["type"] for each in nodes if "type" in each]
 
 
 def describe_model(

@@ -153,7 +153,6 @@ def test_no_string_gets_out_of_its_place(nasty):
         table,
         repo_id="lab/tiny",
         license="other",
-        summary=nasty,
     )
     text.encode("utf-8")
     actual = ModelCard(text)

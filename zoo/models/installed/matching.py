@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from zoo.catalog.entry import Entry
 from zoo.errors import WeightsMismatchError
-
-if TYPE_CHECKING:
-    from zoo.package.reader import Package
+from zoo.package.reader import Package
 
 NOTHING_INSTALLED = "Nothing was installed."
 CONVERTED_PREFIX = "converted from "  # of training.base in a package that `convert` has written
@@ -68,8 +66,8 @@ def check_config(cfg: Mapping[str, Any], entry: Entry, origin: str) -> None:
         _raise_on_differences(differences, entry, origin, NOTHING_INSTALLED)
 
 
-def _raise_on_differences(differences: list[str], entry: Entry, origin: str, advice: str) -> None:
-    if differences:
+def _raise_on_differences(found: Iterator[str], entry: Entry, origin: str, advice: str) -> None:
+    if differences := list(found):
         suffix = f"; and {len(differences) - 2} more" if len(differences) > 2 else ""
         raise WeightsMismatchError(
             f"The weights from {origin} do not fit '{entry.name}': "
@@ -79,13 +77,18 @@ def _raise_on_differences(differences: list[str], entry: Entry, origin: str, adv
 
 def _compare_with_entry(
     signature: Mapping[str, Any], entry: Entry, ignored: Sequence[str] = ()
-) -> list[str]:
+) -> Iterator[str]:
     """Return how a model differs from that of an entry's config.
 
     ``fit`` builds another pipeline around its config's encoder, with parts that it chooses on the
     data. Of such an entry, only the pipeline's type and that encoder are known.
     """
-    expected = _config_signature(_load_entry_config(entry, signature["model"]))
+    from registry.config.loader import load_config
+    from registry.migrations.former_configs import config_of_model
+
+    assert entry.config is not None
+    file = config_of_model(entry.config, signature["model"])
+    expected = _config_signature(load_config(file, entry.options))
     if expected["model"]["type"] != entry.architecture:
         expected["model"] = {
             "type": entry.architecture,
@@ -95,14 +98,6 @@ def _compare_with_entry(
         signature = {**signature, "model": model}
     # fit measures the calibration of the scores, so no config can state it
     return _find_differences(signature, expected, [*ignored, "model.calibration"])
-
-
-def _load_entry_config(entry: Entry, model: Mapping[str, Any]) -> dict[str, Any]:
-    from registry.config.loader import load_config
-    from registry.migrations.former_configs import config_of_model
-
-    assert entry.config is not None
-    return load_config(config_of_model(entry.config, model), entry.options)
 
 
 def _config_signature(cfg: Mapping[str, Any]) -> dict[str, Any]:
@@ -124,16 +119,12 @@ def _model_signature(
 
 
 def _find_differences(
-    actual_config: Mapping[str, Any],
-    expected_config: Mapping[str, Any],
-    ignored: Sequence[str] = (),
-) -> list[str]:
-    def compare(actual: Any, expected: Any, key: str) -> Iterator[str]:
-        if isinstance(actual, Mapping) and isinstance(expected, Mapping):
-            same_type = actual.get("type") == expected.get("type")
-            for name in {**expected, **actual} if same_type else ["type"]:
-                yield from compare(actual.get(name), expected.get(name), f"{key}.{name}")
-        elif actual != expected and key[1:] not in ignored:
-            yield f"{key[1:]} is {actual!r:.60} instead of {expected!r:.60}"
-
-    return list(compare(actual_config, expected_config, ""))
+    actual: Any, expected: Any, ignored: Sequence[str] = (), key: str = ""
+) -> Iterator[str]:
+    if isinstance(actual, Mapping) and isinstance(expected, Mapping):
+        same_type = actual.get("type") == expected.get("type")
+        for name in {**expected, **actual} if same_type else ["type"]:
+            pair = actual.get(name), expected.get(name)
+            yield from _find_differences(*pair, ignored, f"{key}.{name}")
+    elif actual != expected and key[1:] not in ignored:
+        yield f"{key[1:]} is {actual!r:.60} instead of {expected!r:.60}"

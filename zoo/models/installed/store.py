@@ -17,6 +17,7 @@ from pathlib import Path
 from zoo.catalog.entry import Entry
 from zoo.errors import AmbiguousReferenceError, ZooError
 from zoo.package import schema, strict_json
+from zoo.package.writer import TEMPORARY_FOLDER_PATTERN
 
 
 def home() -> Path:
@@ -60,20 +61,10 @@ def package_folder(name: str) -> Path:
 def names() -> list[str]:
     """Return the names under which weights are installed, whether or not they are entries."""
     root = home() / "weights"
-    if not os.path.isdir(root):
-        return []
-    from zoo.package.writer import TEMPORARY_FOLDER_PATTERN
-
-    installed_names = set()
-    for name in os.listdir(root):
-        staging = TEMPORARY_FOLDER_PATTERN.fullmatch(name)
-        if (
-            staging and staging[3] == "old"
-        ):  # set aside by an interrupted replacement; it still loads
-            installed_names.add(staging[1])
-        elif not name.startswith(".") and (root / name).is_dir():
-            installed_names.add(name)
-    return sorted(installed_names)
+    folders = [path.name for path in root.iterdir() if path.is_dir()] if os.path.isdir(root) else []
+    # One that an interrupted replacement has set aside still loads.
+    aside = {m[1] for m in map(TEMPORARY_FOLDER_PATTERN.fullmatch, folders) if m and m[3] == "old"}
+    return sorted(aside.union(name for name in folders if not name.startswith(".")))
 
 
 def with_installed(entries: Iterable[Entry]) -> list[Entry]:

@@ -36,7 +36,6 @@ def package_run(
     image: str | Path | None = None,
     hardware: str | None = None,
     repo_id: str | None = None,
-    overwrite: bool = False,
     **save_options: Any,
 ) -> Path:
     """Write a checkpoint of a finished run as a package, with its scores and history.
@@ -53,7 +52,7 @@ def package_run(
         image: PNG for the card; default: an image from the run if its test data are generated,
             since photographs may not be free to publish.
         hardware: what it was trained on; default: what the run's record names.
-        embed_backbone, repo_id, overwrite, **save_options: as for ``zoo.save``.
+        embed_backbone, repo_id, **save_options: as for ``zoo.save``.
 
     Raises:
         ConfigError: the run is not finished, or its scores cannot be read.
@@ -61,7 +60,7 @@ def package_run(
         FileExistsError: ``dest`` exists.
     """
     work_dir, dest = Path(work_dir), Path(dest).absolute()
-    package_writer.check_destination(dest, overwrite)
+    package_writer.check_destination(dest, save_options.get("overwrite", False))
     cfg = load_config(work_dir / "config.json")
     last_checkpoint, checkpoint_file = work_dir / "last.pth", work_dir / checkpoint_name
     iteration = int(checkpoint.load(last_checkpoint).get("iteration", 0))
@@ -120,6 +119,5 @@ def package_run(
         embed_backbone=embed_backbone,
         images=history.images,
         repo_id=repo_id,
-        overwrite=overwrite,
         **save_options,
     )

@@ -21,8 +21,9 @@ from torch import nn
 from components.data.media.own_results import NOTE, png_metadata
 from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
-from registry.config.init_from import flatten, init_sources
+from registry.config.init_from import init_sources
 from registry.config.loader import load_config
+from registry.config.options import options_between
 from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.io import provenance
@@ -44,7 +45,7 @@ from zoo.models.privacy import (
 from zoo.models.runs import describe_fit, training_seconds
 from zoo.package import schema
 
-DERIVED_KEYS = ("origins.", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
+DERIVED_KEYS = ("origins", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
 MAX_PREVIEW_BYTES = 100_000
 COPIED_RESULT_KEYS = ("protocol", "metric", "unit", "value", "n", "crop", "higher_is_better")
 SYNTHETIC_DATASETS = ("datasets/puppets", "datasets/standin")  # their images are free to publish
@@ -226,19 +227,14 @@ def _evaluate_command(name: str, config: Path | None, overrides: Mapping[str, An
 
     Only overrides with local paths, which are not published, must be given again.
     """
-    arguments = [
-        "keypoint-zoo",
-        "evaluate",
-        *([name] if config else ["CONFIG", "--checkpoint", name]),
+    model = [name] if config else ["CONFIG", "--checkpoint", name]
+    options = [
+        f"{key}={value if isinstance(value, str) else json.dumps(value)}"
+        for key, value in (overrides or {}).items()
+        if f'"{PRIVATE}"' in json.dumps(value) and not key.startswith(("train.", "losses."))
     ]
-    relevant = {
-        k: v for k, v in (overrides or {}).items() if not k.startswith(("train.", "losses."))
-    }
-    redacted = {
-        key: value for key, value in relevant.items() if f'"{PRIVATE}"' in json.dumps(value)
-    }
-    options = [f"{k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in redacted.items()]
-    return shlex.join([*arguments, *(["--cfg-options", *options] if options else [])])
+    flag = ["--cfg-options"] if options else []
+    return shlex.join(["keypoint-zoo", "evaluate", *model, *flag, *options])
 
 
 def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]) -> dict[str, Any]:
@@ -259,39 +255,8 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
     }
     adapted = load_config(config, variables)
     cfg = redact(cfg, {*words, *find_public_words(None, adapted)})
-    expected, actual = dict(flatten(adapted)), dict(flatten(cfg))
-    keys = [
-        key
-        for key in {**expected, **actual}
-        if actual.get(key) != expected.get(key) and not key.startswith(DERIVED_KEYS)
-    ]
-    options = {key: actual.get(key) for key in keys}
-    added = [key for key in keys if _is_new_part(key, expected)]
-    removed = [
-        key
-        for key in keys
-        if key not in actual
-        and (
-            key.startswith("losses.")
-            or (key.startswith("model.") and not _is_new_part(key, actual))
-        )
-    ]
-    for key in keys:  # a metric is removed as a whole
-        metric = ".".join(key.split(".")[:3])
-        if key.startswith("evaluate.metrics.") and _is_new_part(f"{metric}.", actual):
-            del options[key]
-            options[metric] = None
-    # an option can replace a section, but not add a part, or remove a loss or an argument
-    for section in ("model", "losses", "train"):
-        if any(key.startswith(f"{section}.") for key in (*added, *removed)):
-            options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
-            options[section] = cfg[section]
-    return {**variables, **options}
-
-
-def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
-    parent = key[: key.rfind(".") + 1]
-    return not any(other.startswith(parent) for other in expected)
+    options = options_between(adapted, cfg)
+    return variables | {k: v for k, v in options.items() if not k.startswith(DERIVED_KEYS)}
 
 
 def _describe_dataset(
@@ -300,14 +265,9 @@ def _describe_dataset(
     """Return name and split of a dataset: the entry's name, unless its type is overridden."""
     node = cfg.get("data", {}).get(section) or {}
     frames = node.get("frame_dataset", node)
-    overridden = any(
-        f"data.{section}.{key}" in (overrides or {}) for key in ("type", "frame_dataset.type")
-    )
-    name = (
-        dataset
-        if dataset and node and not overridden
-        else frames.get("type", "none").split("/")[-1]
-    )
+    replacing = {f"data.{section}", f"data.{section}.frame_dataset", "data"}
+    is_usual = dataset and node and replacing.isdisjoint(overrides or {})
+    name = dataset if is_usual else frames.get("type", "none").split("/")[-1]
     return {"id": name, "split": _redact_split(frames)}
 
 

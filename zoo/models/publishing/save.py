@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import hashlib
-import json
 import tempfile
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, replace
@@ -161,8 +160,22 @@ def save(
         config["usual"] = asdict(ood_detector)
     evaluation = history.evaluation if evaluation is None else to_plain(list(evaluation))
     images = history.images if images is None else images
-    notes = notes or get_user_notes(_read_card(dest)) or history.notes
-    files = _document_files(config, evaluation, images, dest, license, notes, repo_id)
+    old_card = file.read_text("utf-8", "replace") if (file := dest / "README.md").is_file() else ""
+    notes = notes or get_user_notes(old_card) or history.notes
+    results = {"format_version": schema.FORMAT_VERSION, "results": list(map(dict, evaluation))}
+    files = {f"assets/{file}": data for file, data in images.items()}
+    card = render_card(
+        config,
+        results,
+        license=license,
+        repo_id=repo_id,
+        notes=notes,
+        images=sorted(files),
+        folder=dest,
+    )
+    files["README.md"] = keep_custom_keys(card, old_card).encode()
+    files["config.json"] = strict_json.pretty_json(config)
+    files["evaluation.json"] = strict_json.pretty_json(results)
     digest = hashlib.sha256(files["config.json"]).hexdigest()
     files["model.safetensors"] = to_bytes(stored, "config_sha256", digest)
     files["golden.safetensors"] = to_bytes(golden, "tolerance", str(TOLERANCE))
@@ -199,44 +212,6 @@ def _describe_weights(
         "dtype": "+".join(sorted(dtypes)),
         "flops": flops,
     }
-
-
-def _document_files(
-    config: dict[str, Any],
-    evaluation: Sequence[Mapping[str, Any]],
-    images: Mapping[str, bytes],
-    dest: Path,
-    license: str,
-    notes: str,
-    repo_id: str | None,
-) -> dict[str, bytes]:
-    """Return the JSON files, the card and its images; custom keys of a card in ``dest`` stay."""
-    evaluation_json = {
-        "format_version": schema.FORMAT_VERSION,
-        "results": [dict(row) for row in evaluation],
-    }
-    schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{config['name']}'")
-    assets = {f"assets/{file}": data for file, data in images.items()}
-    card = render_card(
-        config,
-        evaluation_json,
-        license=license,
-        repo_id=repo_id,
-        notes=notes,
-        images=sorted(assets),
-        folder=dest,
-    )
-    return {
-        "config.json": strict_json.pretty_json(config),
-        "evaluation.json": strict_json.pretty_json(evaluation_json),
-        "README.md": keep_custom_keys(card, _read_card(dest)).encode(),
-        **assets,
-    }
-
-
-def _read_card(folder: Path) -> str:
-    file = folder / "README.md"
-    return file.read_text("utf-8", "replace") if file.is_file() else ""
 
 
 def _check_rebuilt(

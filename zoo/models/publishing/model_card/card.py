@@ -61,7 +61,6 @@ def render_card(
     repo_id: str | None = None,
     notes: str = "",
     images: Sequence[str] = (),
-    summary: str = "",
     folder: Path | None = None,
 ) -> str:
     """Return the text of a package's card.
@@ -75,7 +74,6 @@ def render_card(
             from its folder.
         notes: the text between the markers; see :func:`get_user_notes`.
         images: files below ``assets/``.
-        summary: one sentence; default: that of the zoo entry of this name.
         folder: the package's folder; if it is the zoo entry's, the card loads it by name.
 
     Raises:
@@ -93,14 +91,9 @@ def render_card(
         raise PublishRefusedError(
             f"the notes contain {NOTES_BEGIN} or {NOTES_END}. Remove these lines."
         )
-    entry = all_entries().get(name)
-    entry_folder = entry.folder if entry is not None else None
     reference = f"hf:{repo_id}" if repo_id else "dir:."
-    if (
-        folder is not None
-        and entry_folder is not None
-        and folder.resolve() == entry_folder.resolve()
-    ):
+    entry = all_entries().get(name)
+    if folder and entry and entry.folder and folder.resolve() == entry.folder.resolve():
         reference = name
     entry = _find_entry(name, config["training"])
     about = dict.fromkeys(CREDIT_KEYS, "") | find_credits(name, config["training"])
@@ -113,7 +106,7 @@ def render_card(
     sections = [
         f"# {escape(name)}",
         *(render_image(file) for file in images),
-        escape(summary or (entry.summary if entry else "")),
+        escape(entry.summary if entry else ""),
         render_description(config),
         "## Use\n\n" + render_usage(config, reference),
         "<!-- The text between the next two lines is kept when this card is generated again. -->",
