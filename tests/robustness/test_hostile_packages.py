@@ -306,13 +306,13 @@ CASES = [
         "shouting key",
         header(lambda f: f.update({SHOUT: f.pop(sorted(f)[1])})),
         "WeightsMismatchError",
-        "1 unexpected",
+        "unexpected",
     ),
     Case(
         "long key",
         header(lambda f: f.update({"a" * 1_000_000: f.pop(sorted(f)[1])})),
         "WeightsMismatchError",
-        "1 unexpected",
+        "unexpected",
     ),
     # names of code
     *(

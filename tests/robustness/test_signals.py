@@ -71,7 +71,7 @@ COMMANDS = {
 # where the signal comes: the first file that would be put in its place, unless said otherwise
 PLACES = {
     "evaluate": "zoo.evaluation.evaluate.evaluate",
-    "pull": "zoo.hub.lookup.resolve_commit",
+    "pull": "zoo.hub.download.resolve_commit",
     "push": "zoo.hub.upload.push",
     "publish": "zoo.package.writer.check_destination",
     "prepare": "registry.config.loader.load_config",

@@ -209,9 +209,9 @@ def load(name: str, **access) -> dict[str, str]:
 
 
 def set_timeout(seconds: float) -> None:
-    from zoo.hub import lookup
+    from zoo.hub import client
 
-    lookup.TIMEOUT_S = seconds
+    client.TIMEOUT_S = seconds
 
 
 def short_sleep(seconds: float) -> None:

@@ -11,7 +11,7 @@ from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
-from zoo.annotate.whole_frames import iter_estimates, uses_detector
+from zoo.annotate.instances import iter_estimates, uses_detector
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
 from zoo.formatting import format_apart
 from zoo.inference.chain.estimates import Estimates

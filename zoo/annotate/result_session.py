@@ -24,9 +24,9 @@ from components.visualization.landmarks import UNSURE_SCORE
 from registry.type_aliases import Array
 from zoo.annotate.page_points import from_page, is_same, to_page
 from zoo.annotate.serving import SerialSession, encode_jpeg
+from zoo.results.clips import TRAIL_FRAMES
 from zoo.results.corrected_frames import Pose, frame_key, locate
 from zoo.results.doubtful_frames import find_doubts
-from zoo.results.drawing import TRAIL_FRAMES
 from zoo.results.result_files import ResultFiles
 from zoo.results.tracks import Tracks
 

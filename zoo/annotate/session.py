@@ -20,14 +20,13 @@ from components.visualization.landmarks import UNSURE_SCORE
 from registry.runtime.threads import take_turns
 from registry.type_aliases import Array
 from zoo.annotate.frame_selection import select_frames
-from zoo.annotate.instances import track_instances
+from zoo.annotate.instances import detect_instances, read_window, track_instances, uses_detector
 from zoo.annotate.page_points import to_page
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
 from zoo.annotate.serving import encode_jpeg
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
-from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
-from zoo.fewshot.labels.next_frame import read_next_frame
+from zoo.fewshot.evaluation.report import read_next_frame
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 

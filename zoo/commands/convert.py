@@ -40,7 +40,12 @@ def run(
     from components.data.formats.text import read_text
     from zoo.convert import VGG, convert
     from zoo.convert.locations import describe_location
-    from zoo.models.installed import installer
+    from zoo.models.pull import (
+        UNKNOWN_LICENSE,
+        find_installable_entry,
+        install_package,
+        installed_message,
+    )
     from zoo.package.reader import open_package
 
     if out is None and not install:
@@ -48,7 +53,7 @@ def run(
     if options["license"] is None:
         if out is not None:
             raise UsageError("--out needs --license: that of the weights, apache-2.0, other ...")
-        options["license"] = "other" if license_text else installer.UNKNOWN_LICENSE
+        options["license"] = "other" if license_text else UNKNOWN_LICENSE
     text = read_text(license_text) if license_text else None
     if out is not None and not install:
         package_dir = convert(source, file, out, license_text=text, **options)
@@ -56,14 +61,14 @@ def run(
     if source == VGG:
         raise UsageError(f"{VGG} is a loss's network, not an entry. Give --out without --install.")
     assert install is not None
-    name = installer.find_installable_entry(install).name
+    name = find_installable_entry(install).name
     options["config"] = options["config"] or name
     with tempfile.TemporaryDirectory() as temporary:
         package_dir = convert(
             source, file, out or Path(temporary, name), license_text=text, **options
         )
-        root = installer.install(
+        root = install_package(
             open_package(package_dir), name, f"checkpoint {describe_location(file)}"
         )
-    lines = [*([str(package_dir)] if out else []), installer.installed_message(name)]
+    lines = [*([str(package_dir)] if out else []), installed_message(name)]
     return CommandResult({"path": package_dir if out else root, "installed": name}, lines)

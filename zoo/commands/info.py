@@ -11,7 +11,7 @@ from zoo.catalog import overview
 from zoo.catalog.entry import KINDS, Entry
 from zoo.catalog.former import describe_former, was_bundled
 from zoo.catalog.index import is_known
-from zoo.catalog.missing_weights import convert_command, pull_command
+from zoo.catalog.overview import convert_command, pull_command
 from zoo.catalog.scores import describe_runs
 from zoo.cli.output import (
     NAMESPACE_OPTION,

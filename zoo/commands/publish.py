@@ -73,7 +73,13 @@ def run(
     **metadata: Any,
 ) -> CommandResult:
     """Run the command."""
-    from zoo.models.installed import installer, matching
+    from zoo.models import installed
+    from zoo.models.pull import (
+        UNKNOWN_LICENSE,
+        find_installable_entry,
+        install_package,
+        installed_message,
+    )
     from zoo.package.reader import open_package
     from zoo.package.schema import is_repo_id
 
@@ -86,7 +92,7 @@ def run(
                 "--license is required. Name the licence of the weights, such as --license "
                 "apache-2.0, or give your own with --license other --license-text FILE."
             )
-        metadata["license"] = "other" if license_text else installer.UNKNOWN_LICENSE
+        metadata["license"] = "other" if license_text else UNKNOWN_LICENSE
     notice("importing torch ...", passing=True)
     import torch
 
@@ -99,8 +105,8 @@ def run(
 
     origin = f"run {work_dir.absolute()}{' (best.pth)' if best else ''}"
     if install:  # before the packaging, which may take long
-        entry = installer.find_installable_entry(install)
-        matching.check_config(load_config(work_dir / "config.json"), entry, origin)
+        entry = find_installable_entry(install)
+        installed.check_config(load_config(work_dir / "config.json"), entry, origin)
     with use_device(device), tempfile.TemporaryDirectory() as temporary:
         folder = package_run(
             work_dir,
@@ -115,7 +121,7 @@ def run(
         )
         details = info(folder)
         if install:
-            root = installer.install(open_package(folder), install, origin, dry_run=dry_run)
+            root = install_package(open_package(folder), install, origin, dry_run=dry_run)
             folder = root if install_only else folder
     lines = format_table([(file, format_size(size)) for file, size in details.files.items()])
     document: dict[str, Any] = {"package": folder, "files": details.files}
@@ -127,7 +133,7 @@ def run(
         lines.append(f"wrote {folder}, which is complete and loads")
     if install:
         unchanged = f"it fits '{install}'; nothing was installed"
-        lines.append(unchanged if dry_run else installer.installed_message(install))
+        lines.append(unchanged if dry_run else installed_message(install))
         document["installed"] = None if dry_run else install
     if repo is None:
         return CommandResult(document, lines)

@@ -17,7 +17,7 @@ from typing import Any
 
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.catalog.missing_weights import pull_command
+from zoo.catalog.overview import pull_command
 from zoo.cli.output import (
     NAMESPACE_OPTION,
     REF_HELP,
@@ -47,12 +47,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(ref: str, uninstall: bool, **options: Any) -> CommandResult:
     """Run the command."""
-    from zoo.models.installed import installer
-    from zoo.models.pull import pull
+    from zoo.models.pull import installed_message, pull, uninstall_package
 
     if uninstall:
         refuse_options("--uninstall fetches nothing", **options)
-        root = installer.uninstall(ref)
+        root = uninstall_package(ref)
         return CommandResult({"path": root, "removed": True}, [f"{root} was removed"])
     try:
         result = pull(ref, **options)
@@ -68,7 +67,7 @@ def run(ref: str, uninstall: bool, **options: Any) -> CommandResult:
     if result.backbones and options.get("dest"):
         lines.append("the backbone is in the Hub cache, not in that folder")
     if result.installed:
-        lines.append(installer.installed_message(result.installed))
+        lines.append(installed_message(result.installed))
     return CommandResult(result, lines)
 
 

@@ -64,8 +64,8 @@ def run(
 def _push_all(
     owner: str, dry_run: bool, branch: str | None, create_pr: bool, **options: Any
 ) -> CommandResult:
-    from zoo.hub.upload_entries import push_entries
-    from zoo.models.installed.store import hub_namespace
+    from zoo.hub.upload import push_entries
+    from zoo.models.installed import hub_namespace
     from zoo.models.listing import list_entries
 
     if branch is not None or create_pr:

@@ -21,10 +21,11 @@ from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.catalog.missing_weights import describe_manual_download, describe_terms
+from zoo.catalog.overview import describe_manual_download, describe_terms
 from zoo.errors import DownloadError
-from zoo.models.installed import installer, store
-from zoo.models.installed.matching import CONVERTED_PREFIX, NOTHING_INSTALLED
+from zoo.models import installed
+from zoo.models.installed import CONVERTED_PREFIX, NOTHING_INSTALLED
+from zoo.models.pull import UNKNOWN_LICENSE, install_package
 from zoo.package.reader import open_package
 from zoo.package.schema import check_license
 from zoo.package.writer import check_destination
@@ -124,7 +125,7 @@ def install_official(entry: Entry) -> Path:
         OSError: the folder of installed weights cannot be written.
     """
     assert entry.converter is not None
-    check_destination(store.package_folder(entry.name), overwrite=True)
+    check_destination(installed.package_folder(entry.name), overwrite=True)
     url = entry.checkpoint["url"]
     terms = describe_terms(entry)
     write_line(terms)
@@ -138,7 +139,7 @@ def install_official(entry: Entry) -> Path:
                 entry.converter,
                 f"{url}#sha256={digest}" if digest else url,
                 folder,
-                license=installer.UNKNOWN_LICENSE,
+                license=UNKNOWN_LICENSE,
                 config=entry.name,
                 notes=terms,
             )
@@ -146,7 +147,7 @@ def install_official(entry: Entry) -> Path:
             other_way = describe_manual_download(entry)
             message = f"{error} {NOTHING_INSTALLED} There is another way. {other_way}"
             raise DownloadError(message) from error
-        return installer.install(open_package(folder), entry.name, f"checkpoint {url}")
+        return install_package(open_package(folder), entry.name, f"checkpoint {url}")
 
 
 def load(source: str, file: str | Path) -> dict[str, Tensor]:

@@ -158,9 +158,8 @@ def _read_tensor(entry: Fields, file: Path) -> NDArray[np.float32]:
         raise ValueError("it is not float32")
     if SLICES in entry:
         raise ValueError("it is stored in slices")
-    shape = [
-        dict(iter_fields(v)).get(1, 0) for k, v in iter_fields(entry.get(SHAPE, b"")) if k == 2
-    ]
+    axes = (axis for key, axis in iter_fields(entry.get(SHAPE, b"")) if key == 2)
+    shape = [int(dict(iter_fields(axis)).get(1, 0)) for axis in axes]
     offset, size = entry.get(OFFSET, 0), entry.get(SIZE, 0)
     if len(shape) > MAX_RANK or size != 4 * math.prod(shape):
         raise ValueError(f"its shape {tuple(shape)} does not match its {size} bytes")

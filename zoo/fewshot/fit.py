@@ -29,14 +29,14 @@ from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.evaluation.conclusion import conclude, conclude_untested
 from zoo.fewshot.evaluation.report import FitResult as FitResult
-from zoo.fewshot.labels.propagation import open_propagated
 from zoo.fewshot.planning.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.planning.config_options import label_options
 from zoo.fewshot.planning.plan import Runs, make_plan
-from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
+from zoo.fewshot.planning.propagation import open_propagated
+from zoo.fewshot.planning.schedule import PROPAGATED_FILE, TRIALS_DIR
+from zoo.fewshot.planning.timing import Status
 from zoo.fewshot.recipe import DEFAULT_RECIPE, Recipe, load_recipe
 from zoo.fewshot.settings import choose_recipe, find_obstacle, load_chosen_recipe
-from zoo.fewshot.status import Status
 from zoo.fewshot.training import warm_start
 from zoo.fewshot.training.assembly import Assembler
 from zoo.fewshot.training.pseudo_labels import teach_tracks
@@ -173,9 +173,7 @@ def _fit(
     known = set() if init is None else warm_start.learned_frames(init)
     if not is_tested:
         write_labels(out / TRIALS_DIR / warm_start.LEARNED_FILE, single_poses(given))
-        labels, store = open_propagated(
-            given, recipe, out, has_backbone=has_backbone, has_begun=has_begun
-        )
+        labels, store = open_propagated(given, recipe, out, has_backbone=has_backbone)
     elif not has_begun:  # an interrupted call may have had fewer labels
         for name in (warm_start.LEARNED_FILE, PROPAGATED_FILE):
             (out / TRIALS_DIR / name).unlink(missing_ok=True)
@@ -185,7 +183,6 @@ def _fit(
         store,
         request,
         has_backbone=has_backbone,
-        has_begun=has_begun,
         known=known,
         initial_sizes=initial_sizes,
         is_propagated=not is_tested,

@@ -36,15 +36,19 @@ from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
-from zoo.fewshot.planning.schedule import PLAN_FILE, Schedule
-from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE, TRIALS_DIR
+from zoo.fewshot.planning.schedule import (
+    PLAN_FILE,
+    PROPAGATED_FILE,
+    PSEUDO_LABELS_FILE,
+    TRIALS_DIR,
+    Schedule,
+)
 from zoo.fewshot.recipe import (
     DEFAULT_RECIPE,
     DETECTOR,
     FEATURES,
     PIXELS,
     STUDENT_RECIPE,
-    STUDENT_TYPE,
     Recipe,
     load_recipe,
 )
@@ -133,7 +137,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     settings["labels"] = digest_labels(store)
-    settings[STUDENT_KEY] = recipe.model.get("type") == STUDENT_TYPE
+    settings[STUDENT_KEY] = recipe.is_student
     settings[PRECISION_KEY] = requested_precision()
     stored = _read(out) or None
     settings["release"] = provenance.RELEASE

@@ -28,6 +28,7 @@ from registry.io.hub_retries import (
     requested_wait,
     response_hook,
     root_cause,
+    with_reconnects,
     with_retries,
 )
 from zoo.errors import (
@@ -39,10 +40,12 @@ from zoo.errors import (
     UnknownEntryError,
     ZooError,
 )
+from zoo.hub import cache
 from zoo.package.reader import FILE_PATTERNS, MAX_FILES
 
 MAX_RESPONSE_BYTES = 16 << 20  # for API responses, as opposed to files
 MAX_RESPONSE_S = 60.0  # to read an API response
+TIMEOUT_S = 30.0  # seconds that the Hub may take to look up a revision
 
 
 def is_package_file(path: str) -> bool:
@@ -246,3 +249,19 @@ def progress_bars() -> Iterator[None]:
     finally:
         if hide:
             enable_progress_bars()
+
+
+def get_repo_info(repo_id: str, revision: str | None, token: str | None) -> hf.ModelInfo:
+    """Return the Hub's description of a revision, with retries; errors are the client's."""
+    return with_reconnects(
+        lambda: hf.model_info(repo_id, revision=revision, timeout=TIMEOUT_S, token=token)
+    )
+
+
+def check_commit(repo_id: str, commit: Any) -> str:
+    """Return a commit that the Hub sent, after checking that it is a full hash."""
+    if not isinstance(commit, str) or not cache.is_commit(commit):
+        raise invalid_response_error(
+            f"it returned {commit!r:.60} for {repo_id}, which is not a commit"
+        )
+    return commit

@@ -8,27 +8,38 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import huggingface_hub as hf
 from huggingface_hub import constants
+from huggingface_hub import utils as hf_utils
 
-from registry.io.hub_retries import with_retries
+from registry.io.hub_retries import with_reconnects, with_retries
+from registry.runtime import shell
 from zoo import errors
-from zoo.errors import HubUnreachableError, IntegrityError, PublishConflictError, ZooError
-from zoo.hub import cache
+from zoo.catalog.entry import Entry
+from zoo.errors import (
+    AccessError,
+    HubUnreachableError,
+    IntegrityError,
+    PublishConflictError,
+    ZooError,
+)
+from zoo.hub import cache, client
 from zoo.hub.client import (
+    check_commit,
+    get_repo_info,
     has_content,
     is_package_file,
     list_tree,
     progress_bars,
     translate_hub_errors,
 )
-from zoo.hub.lookup import check_commit, get_repo_info, read_remote_file
+from zoo.package import schema
 from zoo.package.card_edits import keep_custom_keys, keep_notes, read_front_matter, with_repo_id
 from zoo.package.reader import (
     Package,
@@ -43,6 +54,7 @@ from zoo.package.strict_json import canonical_json
 RATE_LIMIT_STATUSES = (429,)  # the only status after which a commit or a tag was certainly not made
 CARD = "README.md"
 MANIFEST = "manifest.json"
+Status = Literal["published", "would be published", "unchanged", "skipped", "refused"]
 
 
 class RepositoryTakenError(PublishConflictError):
@@ -337,3 +349,95 @@ def _merge_remote_card(
                 f"stays in commit {commit[:8]}."
             )
     return files, lines
+
+
+def read_remote_file(repo_id: str, commit: str, path: str, token: str | None = None) -> bytes:
+    """Return a small file of a commit, without writing to the cache."""
+    utils: Any = hf_utils  # Any: it does not declare its exports
+    url = hf.hf_hub_url(repo_id, path, revision=commit)
+    headers = utils.build_hf_headers(token=token)
+
+    def read() -> bytes:
+        response = utils.get_session().get(
+            url, headers=headers, timeout=client.TIMEOUT_S, follow_redirects=True
+        )
+        utils.hf_raise_for_status(response)
+        return bytes(response.content)
+
+    with translate_hub_errors(repo_id, commit, token):
+        return with_reconnects(read)
+
+
+def complete_repo_id(name: str, token: str | None) -> str:
+    """Return ``owner/name``, also for ``hf:owner/name`` and for a name in the user's account."""
+    name = name.removeprefix("hf:")
+    if not schema.is_repo_id(f"owner/{name}"):
+        return name
+    with translate_hub_errors(name, None, token):
+        return f"{hf.whoami(token)['name']}/{name}"
+
+
+@dataclass(frozen=True, slots=True)
+class EntryPushResult:
+    """What :func:`push_entries` did, or would do, with one entry."""
+
+    name: str
+    repo_id: str
+    status: Status
+    reason: str = ""  # why it was skipped or refused
+    commit: str = ""  # that holds the package, if one does
+    visibility: str = ""  # private or public; empty if it was skipped or refused
+
+
+def push_entries(
+    entries: Iterable[Entry], owner: str, *, dry_run: bool = False, **options: Any
+) -> list[EntryPushResult]:
+    """Publish the entries whose weights are in a local folder, one commit each.
+
+    The Hub is the only record of progress: a package that is already there is not sent again, so
+    an interrupted call can be repeated. Weights of unknown licence are skipped. An entry that is
+    damaged, or whose repository holds other weights, is refused and does not stop the others.
+
+    Args:
+        entries: rows of an index; those without a folder are left out.
+        owner: the Hub user or organisation.
+        dry_run: only find out what would be published.
+        **options: ``private``, ``tag``, ``message``, ``token`` and ``announce`` of ``zoo.push``.
+
+    Raises:
+        UnknownEntryError: the owner or the tag cannot have such a name.
+        AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
+    """
+    cache.check_names(f"{owner}/NAME", options.get("tag"))
+    folders = [(entry, entry.folder) for entry in entries if entry.folder is not None]
+    results: list[EntryPushResult] = []
+    for entry, folder in folders:
+        try:
+            results.append(_push_entry(entry, folder, f"{owner}/{entry.name}", dry_run, options))
+        except (AccessError, HubUnreachableError) as error:  # the rest would fail too
+            raise type(error)(
+                f"Stopped at {entry.name}, entry {len(results) + 1} of {len(folders)}: {error} "
+                "Repeat the command to continue; what is published is not sent again."
+            ) from error.__cause__
+    return results
+
+
+def _push_entry(
+    entry: Entry, folder: Path, repo_id: str, dry_run: bool, options: dict[str, Any]
+) -> EntryPushResult:
+    if entry.license == "unknown":  # the mark of weights that were installed without a licence
+        return EntryPushResult(entry.name, repo_id, "skipped", "its licence is unknown")
+    try:
+        result = push(folder, repo_id, replace=False, dry_run=dry_run, **options)
+    except (AccessError, HubUnreachableError):
+        raise
+    except ZooError as error:
+        reason = str(error)
+        if isinstance(error, RepositoryTakenError):
+            flags = ["--public"] if options.get("private") is False else []
+            command = shell.join(["keypoint-zoo", "push", str(folder), repo_id, *flags])
+            reason += f" To replace them: {command}"
+        return EntryPushResult(entry.name, repo_id, "refused", reason)
+    status: Status = "would be published" if dry_run else "published"
+    status = status if result.changed else "unchanged"
+    return EntryPushResult(entry.name, repo_id, status, "", result.commit, result.visibility)

@@ -7,7 +7,7 @@ from pathlib import Path
 from zoo.catalog import index
 from zoo.catalog.former import is_former
 from zoo.errors import ZooError
-from zoo.models.installed import store
+from zoo.models import installed
 from zoo.models.locate import open_installed
 from zoo.package import reader as package_reader
 from zoo.package import writer as package_writer
@@ -38,7 +38,7 @@ def doctor(below: str | Path | None = None, *, fix: bool = False) -> list[str]:
                 findings.append(f"{entry.name}: {error}")
             unfinished.append(entry.folder)
     findings += _check_installed()
-    unfinished += package_writer.find_unfinished(store.home() / "weights")
+    unfinished += package_writer.find_unfinished(installed.home() / "weights")
     if below is not None:
         if not Path(below).is_dir():
             raise NotADirectoryError(f"'{below}' is not a folder. Give one to look through.")
@@ -57,7 +57,7 @@ def doctor(below: str | Path | None = None, *, fix: bool = False) -> list[str]:
 def _check_installed() -> list[str]:
     """Return a line for each installed package that is damaged, does not fit, or is never used."""
     problems, entries = [], index.all_entries()
-    for name in store.names():
+    for name in installed.names():
         entry = entries.get(name)
         if entry is None and is_former(name):  # its weights still load by that name
             continue

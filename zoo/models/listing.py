@@ -12,7 +12,7 @@ from zoo.catalog.entry import Entry
 from zoo.catalog.index import all_entries
 from zoo.catalog.subjects import SUBJECT_OF_WORD, find_subjects, find_words, parse_subject
 from zoo.errors import ZooError
-from zoo.models.installed import store
+from zoo.models import installed
 
 
 def list_entries(
@@ -50,8 +50,8 @@ def list_entries(
         >>> [entry.name for entry in list_entries("fomm-*", dataset="voxceleb*", exclude="*flow*")]
         ['fomm-vox', 'fomm-vox-adv']
     """
-    entries = store.with_installed(all_entries().values())
-    if owner := store.hub_namespace(namespace):
+    entries = installed.with_installed(all_entries().values())
+    if owner := installed.hub_namespace(namespace):
         entries = [_with_namespace_weights(e, owner) if e.weights == "none" else e for e in entries]
 
     def matches(value: str | None, globs: Sequence[str]) -> bool:
@@ -93,7 +93,7 @@ def _with_namespace_weights(entry: Entry, namespace: str) -> Entry:
     repo_id = f"{namespace}/{entry.name}"
     with suppress(OSError, ZooError):  # loading reports what is damaged
         if snapshot := cache.find_snapshot(repo_id, None, None):
-            entry, commit = store.with_package_metadata(entry, snapshot), snapshot.name
+            entry, commit = installed.with_package_metadata(entry, snapshot), snapshot.name
             origin = f"hf:{repo_id}@{commit[:8]}"
             return entry._replace(weights="hub", repo_id=repo_id, commit=commit, origin=origin)
     return entry

@@ -314,7 +314,7 @@ def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:
     """Fetch the backbones that a package refers to; return all their tensors, by the model's keys.
 
     Raises:
-        ZooError: see :func:`zoo.hub.backbones.fetch_backbones`; or a file holds no weights.
+        ZooError: see :func:`zoo.hub.download.fetch_backbones`; or a file holds no weights.
     """
     state: dict[str, Tensor] = {}
     for reference, file in locate_backbones(package, access).items():

@@ -10,8 +10,8 @@ from typing import Literal
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
 from zoo.catalog.former import describe_former, is_former, was_bundled
-from zoo.catalog.missing_weights import no_weights_message
 from zoo.catalog.model_refs import Access, Reference, parse_reference
+from zoo.catalog.overview import no_weights_message
 from zoo.errors import (
     IntegrityError,
     NotAPackageError,
@@ -20,7 +20,7 @@ from zoo.errors import (
     UnknownEntryError,
     ZooError,
 )
-from zoo.models.installed import matching, store
+from zoo.models import installed
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package.backbones import BackboneReference, get_references
@@ -52,7 +52,7 @@ def resolve_reference(
     entry = index.find_entry(reference.value)
     if reference.revision is None or entry.repo_id is not None:
         return reference, entry
-    if entry.weights != "none" or store.hub_namespace(namespace) is None:
+    if entry.weights != "none" or installed.hub_namespace(namespace) is None:
         raise UnknownEntryError(
             f"'{entry.name}' of {entry.provider} is not on the Hub, so it has no revision "
             f"'{reference.revision}'. Leave out the revision."
@@ -68,9 +68,9 @@ def _has_left(name: str) -> bool:
 def _find_own_weights(reference: Reference, namespace: str | None) -> Reference | None:
     """Return where a user may keep weights under a name: installed, or in their Hub namespace."""
     name = reference.value
-    if reference.revision is None and name in store.names():
-        return Reference("dir", str(store.package_folder(name)), None)
-    if owner := store.hub_namespace(namespace):
+    if reference.revision is None and name in installed.names():
+        return Reference("dir", str(installed.package_folder(name)), None)
+    if owner := installed.hub_namespace(namespace):
         return Reference("hub", f"{owner}/{name}", reference.revision)
     return None
 
@@ -84,8 +84,8 @@ def resolve_weights(ref: str | os.PathLike[str], access: Access) -> tuple[Refere
     if entry is None or entry.weights != "none":
         return reference, entry
     if reference.revision is None:  # only the Hub has revisions
-        [entry] = store.with_installed([entry])
-    if entry.weights == "none" and (namespace := store.hub_namespace(access.namespace)):
+        [entry] = installed.with_installed([entry])
+    if entry.weights == "none" and (namespace := installed.hub_namespace(access.namespace)):
         entry = entry._replace(repo_id=f"{namespace}/{entry.name}")
     return reference, entry
 
@@ -160,18 +160,18 @@ def locate_backbones(package: Package, access: Access) -> dict[BackboneReference
     """Fetch and check the backbones that a package refers to, and return their cached files.
 
     Raises:
-        ZooError: see :func:`zoo.hub.backbones.fetch_backbones`.
+        ZooError: see :func:`zoo.hub.download.fetch_backbones`.
     """
     if not get_references(package.config):  # such a package needs no Hub client
         return {}
-    from zoo.hub.backbones import fetch_backbones
+    from zoo.hub.download import fetch_backbones
 
     return fetch_backbones(package.config, access)
 
 
 def open_installed(entry: Entry, weights: bool) -> Package:
     """Open installed weights; with ``weights``, also check that they still fit their entry."""
-    root = store.package_folder(entry.name)
+    root = installed.package_folder(entry.name)
     advice = f"To remove the installed weights: keypoint-zoo pull {entry.name} --uninstall"
     try:
         package = package_reader.open_package(root, entry.name, weights=weights)
@@ -179,7 +179,7 @@ def open_installed(entry: Entry, weights: bool) -> Package:
         raise type(error)(f"{error} {advice}") from error
     # the folder may have been copied by hand, or the entry's config changed
     if weights and not was_bundled(entry):
-        matching.check_package(package, entry, str(root), advice)
+        installed.check_package(package, entry, str(root), advice)
     return package
 
 
@@ -197,10 +197,10 @@ def _download_from_namespace(
         raise NoWeightsError(no_weights_message(entry, str(error))) from error
     origin = f"hf:{repo_id}@{commit[:8]}"
     if not was_bundled(entry):  # such a package is calibrated, and so differs from its recipe
-        matching.check_package(package, entry, origin, f"To use them anyway, load hf:{repo_id}.")
+        installed.check_package(package, entry, origin, f"To use them anyway, load hf:{repo_id}.")
     entry = entry._replace(weights="hub", commit=commit, digest=package.digest, origin=origin)
     return LocatedPackage(
-        store.with_package_metadata(entry, package.root), package, repo_id, commit
+        installed.with_package_metadata(entry, package.root), package, repo_id, commit
     )
 
 

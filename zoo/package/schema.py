@@ -155,7 +155,7 @@ CONFIG_SCHEMA = {
     "training": {"*": object},
 }
 RESULT_SCHEMA = {
-    **dict.fromkeys(("task", "protocol", "metric", "unit"), Rule(TEXT, str.strip, "a text")),
+    **dict.fromkeys(("task", "protocol", "metric", "unit"), Rule(TEXT, str.strip, "filled in")),
     **dict.fromkeys(("definition", "crop", "date", "library", "command"), TEXT),
     "origin": one_of("ours", "reported-by-paper", "third-party"),
     "dataset": {"id": TEXT, "name": TEXT, "split": (str, NULL)},

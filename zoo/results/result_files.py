@@ -25,7 +25,7 @@ from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.package.writer import staging_folder
-from zoo.results.clips import save_overlay
+from zoo.results.clips import draw_tracks, marker_reference_size, save_overlay
 from zoo.results.corrected_frames import (
     CorrectedFrame,
     Corrections,
@@ -39,7 +39,6 @@ from zoo.results.corrected_frames import (
     set_point,
     write_corrections,
 )
-from zoo.results.drawing import draw_tracks, marker_reference_size
 from zoo.results.find_result import FORMAT_SUFFIXES, find_result, locate_recording, read_record
 from zoo.results.output_folder import OutputFolder
 from zoo.results.png_folder import unique_stems

@@ -31,8 +31,8 @@ from registry.runtime.progress import write_line
 from registry.training.job import Job
 from registry.training.trial.dry_run import dry_run
 from zoo.errors import ZooError
-from zoo.models.installed.installer import UNKNOWN_LICENSE
 from zoo.models.publishing.package_run import package_run
+from zoo.models.pull import UNKNOWN_LICENSE
 from zoo.package.reader import check_publishable, open_package
 
 ITERATIONS, LOG_EVERY, PANELS_EVERY = 200, 5, 50

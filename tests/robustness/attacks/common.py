@@ -366,7 +366,7 @@ def warm(*modules: str) -> None:
     usual = (
         "zoo.cli.app",
         "zoo.models.load",
-        "zoo.hub.lookup",
+        "zoo.hub.download",
         "zoo.inference.predict",
         "zoo.rendering.animate",
         "zoo.models.verify",

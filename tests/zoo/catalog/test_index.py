@@ -24,8 +24,8 @@ from zoo.catalog import index
 from zoo.catalog import index_file as index_file_module
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import find_entry, register_index
-from zoo.catalog.missing_weights import no_weights_message
 from zoo.catalog.model_refs import Reference, parse_reference
+from zoo.catalog.overview import no_weights_message
 from zoo.cli import app as app_module
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
 from zoo.models.listing import names
@@ -574,13 +574,13 @@ def test_the_licence_of_a_card():
         ({"a": {"task": "x"}}, "index.json: entries: a: 'architecture' is missing"),
         (
             {"a": {**ROW, "task": "x"}},
-            "index.json: a: task 'x' must be one of keypoint-detection, ",
+            "index.json: entries: a: task must be one of keypoint-detection, ",
         ),
         (
             {"a": {**ROW, "summary": ""}},
             "index.json: a: the summary is missing, and there is no config with one",
         ),
-        ({"a": {**ROW, "kind": "big"}}, "index.json: a: kind 'big' must be one of paper, "),
+        ({"a": {**ROW, "kind": "big"}}, "index.json: entries: a: kind must be one of paper, "),
         ({"a": {**ROW, "method": "x"}}, "index.json: a: there is no method 'x'. Describe it "),
         (
             {"a": {**ROW, "scores": [{"benchmark": "x", "value": 1}]}},
@@ -589,12 +589,12 @@ def test_the_licence_of_a_card():
         ({"A b": ROW}, "index.json: A b: 'A b' cannot be the name of an entry"),
         ({"a": {**ROW, "package": "../x"}}, "a: package must be a folder below the index's folder"),
         ({"a": {**ROW, "package": "/x"}}, "a: package must be a folder below the index's folder"),
-        ({"a": {**PINNED, "commit": "main"}}, "needs repo_id, commit (40 digits) and digest"),
-        ({"a": {**PINNED, "repo_id": "net"}}, "needs repo_id, commit (40 digits) and digest"),
-        ({"a": {**PINNED, "package": "x"}}, "needs repo_id, commit (40 digits) and digest"),
+        ({"a": {**PINNED, "commit": "main"}}, "commit must be a full commit"),
+        ({"a": {**PINNED, "repo_id": "net"}}, "repo_id must be owner/name"),
+        ({"a": {**PINNED, "package": "x"}}, "needs repo_id, commit and digest"),
         (
             {"a": {**ROW, "repo_id": "lab/net"}},
-            "needs repo_id, commit (40 digits) and digest",
+            "needs repo_id, commit and digest",
         ),
         (None, "there is no "),
     ],
@@ -761,7 +761,7 @@ def test_listing_imports_nothing_heavy_and_asks_for_plugins_only_if_there_are_an
             "components",
             "difflib",
             "zoo.package.reader",
-            "zoo.hub.lookup",
+            "zoo.hub.download",
         } & set(modules)
         assert ("importlib.metadata" in modules) == bool(plugins)
 

@@ -19,7 +19,7 @@ from zoo.catalog import index
 from zoo.cli import main
 from zoo.errors import NoWeightsError
 from zoo.evaluation.evaluate import score
-from zoo.models.installed import store
+from zoo.models import installed
 
 pytestmark = pytest.mark.slow
 
@@ -105,7 +105,7 @@ def test_a_bad_answer_gives_one_error(server, networks, monkeypatch, capsys):
         assert expected in line
         assert f"{server.url}/{VOX}" in line
         assert "Nothing was installed" in line
-        assert store.names() == []
+        assert installed.names() == []
 
     old = saved(networks)
     new = saved(networks, legacy=False)

@@ -22,8 +22,8 @@ from tests.support.tiny.walking_animal import NAMES, page_points, truth
 from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import settings
-from zoo.fewshot.labels.next_frame import least_confident
-from zoo.fewshot.labels.propagation import choose_rotation, open_propagated, propagate_keypoints
+from zoo.fewshot.evaluation.report import least_confident
+from zoo.fewshot.planning.propagation import choose_rotation, open_propagated, propagate_keypoints
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.training.warm_start import learned_frames
 from zoo.models.runs import describe_fit, training_seconds
@@ -110,7 +110,7 @@ def data(walk_set, tmp_path):
 def test_without_a_backbone_the_pixels_are_followed(data, tmp_path, capsys):
     store = open_labelled(data, None)[1]
     recipe = load_recipe(None, {"propagation_frames": 4})
-    file, _ = open_propagated(store, recipe, tmp_path, has_backbone=False, has_begun=False)
+    file, _ = open_propagated(store, recipe, tmp_path, has_backbone=False)
     labels = read_labels(file)
     expected = [truth(int(name[-6:])) for name in labels.files]
     assert len(labels) == 5

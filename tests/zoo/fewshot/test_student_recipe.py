@@ -26,8 +26,8 @@ from tests.support.tiny.students import (
 )
 from zoo.cli import main
 from zoo.fewshot.evaluation import conclusion
-from zoo.fewshot.labels.next_frame import least_confident
-from zoo.fewshot.labels.propagation import _has_turned
+from zoo.fewshot.evaluation.report import least_confident
+from zoo.fewshot.planning.propagation import _has_turned
 from zoo.fewshot.planning.schedule import Schedule, Stage
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.settings import choose_recipe, load_chosen_recipe

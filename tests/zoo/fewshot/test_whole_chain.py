@@ -9,9 +9,9 @@ from components.data.store.reader import FrameStore
 from components.losses.local_distance import LocalDistance
 from registry.contract import Batch, Landmarks, Outputs
 from zoo.cli import main
+from zoo.fewshot.detection.detector_training import DetectorTask
 from zoo.fewshot.detection.frames import collect_frames, crops_around
-from zoo.fewshot.detection.held_out import DetectedCrops, find_box, halves
-from zoo.fewshot.detection.trial import crops_are_better
+from zoo.fewshot.detection.held_out import DetectedCrops, crops_are_better, find_box, halves
 from zoo.fewshot.recipe import load_recipe
 
 
@@ -58,7 +58,8 @@ def test_whole_frames_win_if_the_detector_cuts_a_point_off(offset, tmp_path, cap
     boxes = {key: crop + np.array([offset, offset, 0]) for key, crop in crops.items()}
     options = {"image_size": 32, "width": 4, "levels": 2, "num_landmarks": 2, "rotation": 15}
     recipe = load_recipe(None, options)
-    assert crops_are_better(recipe, store, frames, crops, boxes, tmp_path, 80) == (offset == 0)
+    task = DetectorTask(recipe, store, frames, tmp_path)
+    assert crops_are_better(task, crops, boxes, 80) == (offset == 0)
     assert ("takes crops" if offset == 0 else "takes whole frames") in capsys.readouterr().err
     assert not (tmp_path / "crop_trial").exists()
 

@@ -30,7 +30,7 @@ from zoo.errors import (
     NoWeightsError,
     WeightsMismatchError,
 )
-from zoo.models.installed import store
+from zoo.models import installed
 from zoo.package import writer as package_writer
 
 NAME = "factorized-bbc"
@@ -130,7 +130,7 @@ def test_a_run_is_not_installed_by_a_dry_run_or_under_a_wrong_name(run, command)
     code, _, err = command("publish", run, "--install", "factorized-bbc-10")
     assert (code, err.count("\n")) == (6, 1)
     assert "num_landmarks is 3 instead of 10" in err
-    assert store.names() == []
+    assert installed.names() == []
 
 
 @pytest.mark.parametrize(
@@ -152,13 +152,13 @@ def test_weights_that_are_passed_on_need_a_licence(command, words):
 def test_install_replace_and_remove_a_package(packages, command):
     for key in ("first", "second"):
         assert command("pull", packages / key, "--install", NAME)[0] == 0
-        assert contents(store.package_folder(NAME)) == contents(packages / key)
+        assert contents(installed.package_folder(NAME)) == contents(packages / key)
         assert f"package {packages / key}" in command("list", NAME)[1]
         assert f"package {packages / key}" in command("info", NAME)[1]
-    assert len(list((store.home() / "weights").glob("*.json"))) == 1
+    assert len(list((installed.home() / "weights").glob("*.json"))) == 1
     assert zoo.load(NAME).entry.license == "mit"
     assert command("pull", NAME, "--uninstall")[0] == 0
-    assert not [path for path in contents(store.home()) if path.suffix != ".claim"]
+    assert not [path for path in contents(installed.home()) if path.suffix != ".claim"]
     with pytest.raises(NoWeightsError) as caught:
         zoo.load(NAME)
     assert len(str(caught.value).splitlines()) == 5
@@ -169,7 +169,7 @@ def test_install_replace_and_remove_a_package(packages, command):
 @pytest.mark.slow
 def test_wrong_or_damaged_weights_leave_the_earlier_ones(packages, command, tmp_path):
     zoo.pull(packages / "first", install=NAME)
-    before = contents(store.home())
+    before = contents(installed.home())
     damaged = shutil.copytree(packages / "second", tmp_path / "damaged")
     (damaged / "model.safetensors").write_bytes(b"cut short")
     for source, name, status, text in (
@@ -182,7 +182,7 @@ def test_wrong_or_damaged_weights_leave_the_earlier_ones(packages, command, tmp_
         code, out, err = command("pull", source, "--install", name)
         assert (code, out, err.count("\n")) == (status, "", 1)
         assert text in err
-        assert contents(store.home()) == before
+        assert contents(installed.home()) == before
 
 
 @pytest.mark.slow
@@ -195,7 +195,7 @@ def test_a_failed_copy_keeps_the_earlier_weights_and_their_origin(packages, monk
     monkeypatch.setattr(package_writer, "_write", fail)
     with pytest.raises(OSError, match="space"):
         zoo.pull(packages / "second", install=NAME)
-    assert contents(store.package_folder(NAME)) == contents(packages / "first")
+    assert contents(installed.package_folder(NAME)) == contents(packages / "first")
     assert zoo.load(NAME).entry.origin == f"package {packages / 'first'}"
 
 
@@ -219,7 +219,7 @@ def test_weights_damaged_after_installing_are_reported(packages, command, tmp_pa
 @pytest.mark.slow
 def test_packages_copied_by_hand_are_checked_too(packages, tmp_path):
     for name in (NAME, "factorized-puppets"):
-        shutil.copytree(packages / "wrong", store.package_folder(name))
+        shutil.copytree(packages / "wrong", installed.package_folder(name))
     with pytest.raises(WeightsMismatchError, match=r"model\.bottleneck\.grid"):
         zoo.load(NAME)
     assert zoo.info("factorized-puppets").entry.weights == "bundled"
@@ -235,14 +235,14 @@ def test_convert_installs_the_authors_checkpoint(command, monkeypatch, tmp_path)
     small = index.find_entry("fomm-vox")._replace(config=write_config(tmp_path))
     monkeypatch.setitem(index._builtin_index().entries, "fomm-vox", small)
     assert command("convert", "fomm", file, "--install", "fomm-vox")[0] == 0
-    before = contents(store.home())
+    before = contents(installed.home())
     model = zoo.load("fomm-vox")
     assert model.entry.origin == f"checkpoint {file}"
     assert torch.equal(model.decoder.last.weight, golden.weights("generator")["final.weight"])
     file.write_bytes(file.read_bytes()[:1000])
     code, _, err = command("convert", "fomm", file, "--install", "fomm-vox")
     assert (code, err.count("\n")) == (2, 1)
-    assert contents(store.home()) == before
+    assert contents(installed.home()) == before
 
 
 def test_a_keypointgan_folder_is_the_model_and_a_file_its_regressor(tmp_path):
@@ -330,5 +330,5 @@ def test_the_default_home_is_a_data_folder(monkeypatch, platform, data):
         monkeypatch.delenv(variable, raising=False)
     with monkeypatch.context() as patch:
         patch.setattr(sys, "platform", platform)
-        actual = store.home()
+        actual = installed.home()
     assert actual == Path.home() / data / "keypoint-zoo"

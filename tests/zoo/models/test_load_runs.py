@@ -93,7 +93,7 @@ def test_a_run_and_its_package_are_alike(run, cfg, pipelines, tmp_path):
     image = np.random.default_rng(0).integers(0, 256, (40, 50, 3), np.uint8)
     actual = [model.predict(model.preprocess(image)).landmarks.xy for model in (mine, reference)]
     assert torch.equal(*actual)
-    with pytest.raises(WeightsMismatchError, match=r"do not fit .* of '.*last.pth': .* shapes"):
+    with pytest.raises(WeightsMismatchError, match=r"last.pth': the weights do not fit .* needs"):
         zoo.load(run, overrides={"encoder.width": 3})
 
 

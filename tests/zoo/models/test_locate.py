@@ -16,7 +16,7 @@ from tests.support.packages import make_package
 from tests.support.paths import ROOT
 from tests.support.zoo_packages import loadable_package
 from zoo.catalog import index
-from zoo.catalog.missing_weights import no_weights_message
+from zoo.catalog.overview import no_weights_message
 from zoo.errors import IntegrityError, NoWeightsError, UnknownEntryError
 from zoo.models.info import ModelInfo
 from zoo.package.golden_outputs import compute_golden

@@ -201,13 +201,13 @@ def test_another_licence_needs_its_name_and_text():
 @pytest.mark.parametrize(
     ("change", "words"),
     [
-        ({"value": float("nan")}, "is not finite"),
-        ({"value": float("inf")}, "is not finite"),
+        ({"value": float("nan")}, "must be finite"),
+        ({"value": float("inf")}, "must be finite"),
         ({"value": "3.4"}, "value must be int or float"),
         ({"value": True}, "value must be int or float"),
-        ({"origin": "rumour"}, "must be one of ('ours'"),
+        ({"origin": "rumour"}, "must be one of ours"),
         ({"dataset": {"id": "puppets"}}, "dataset: 'name' is missing"),
-        ({"metric": " "}, "must not be empty"),
+        ({"metric": " "}, "must be filled in"),
     ],
 )
 def test_results_the_hub_could_not_read_are_refused(change, words):

@@ -15,7 +15,7 @@ from tests.support.paths import ROOT
 from tests.zoo.models.test_package_run import finished as finished
 from zoo.cli import main
 from zoo.errors import IntegrityError
-from zoo.models.publishing.model_card.usage import render_usage
+from zoo.models.publishing.model_card.card import render_usage
 
 pytestmark = pytest.mark.slow
 

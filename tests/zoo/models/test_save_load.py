@@ -219,8 +219,8 @@ def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(saved):
     with pytest.raises(WeightsMismatchError) as caught:
         load_module.load(saved, overrides={"encoder.num_landmarks": 12})
     text = str(caught.value)
-    assert "Weights do not fit pipelines/motion_transfer v1 of 'fomm': 2 shapes" in text
-    assert "encoder.head.weight: file 50x19x7x7, model 60x19x7x7" in text
+    assert "'fomm': the weights do not fit the model" in text
+    assert "encoder.head.weight is (50, 19, 7, 7), needs (60, 19, 7, 7)" in text
     assert "Overrides: {'encoder.num_landmarks': 12}. Nothing was loaded." in text
 
 

@@ -7,7 +7,7 @@ import json
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 from torch import nn
@@ -25,7 +25,13 @@ from registry.runtime.progress import log_to, write_line
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.networks import Weights, discard_checkpoint
 from registry.type_aliases import Array
-from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, fit_detector
+from zoo.fewshot.detection.detector_training import (
+    RUN_DIR,
+    DetectorTask,
+    Targets,
+    build_detector,
+    fit_detector,
+)
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
@@ -35,17 +41,16 @@ from zoo.fewshot.detection.frames import (
     collect_frames,
     crops_around,
     crops_on_trunks,
-    iter_whole_frames,
     window_crops,
 )
-from zoo.fewshot.detection.held_out import held_out_boxes
-from zoo.fewshot.detection.trial import crops_are_better
+from zoo.fewshot.detection.held_out import crops_are_better, held_out_boxes
 from zoo.fewshot.planning.config_options import MIN_FRAMES_FOR_UPRIGHT, is_upright
 from zoo.fewshot.planning.schedule import Schedule
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
 from zoo.training.labels.label_table import LABELS_FILE
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
+T = TypeVar("T")
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
 NUM_UNLABELLED_FRAMES = 200
 MAX_CROP_SHARE = 0.9  # of a stored frame's longer side, for a new crop to be of use
@@ -134,25 +139,19 @@ def learn_detector(
             crops = _labelled_crops(frames, on_trunks=not single)
             targets = _targets(frames, crops if needs_crops else None, is_cropped)
             recipe, iterations = recipe.derive(derived), schedule.detector_iterations
+            task = DetectorTask(recipe, store, frames, folder, initial)
             is_open = single and not (is_cropped or is_required)
             is_open = is_open and _crop_share(frames, crops) > MIN_SHARE_FOR_TRIAL
             if schedule.validate_detector and needs_crops:
-                boxes = held_out_boxes(
-                    recipe, store, frames, targets, folder, initial, iterations, digest
-                )
-                steps = TRIAL_SHARE * iterations
-                if is_open and not crops_are_better(
-                    recipe, store, frames, crops, boxes, folder, steps
-                ):
+                boxes = held_out_boxes(task, targets, iterations, digest)
+                if is_open and not crops_are_better(task, crops, boxes, TRIAL_SHARE * iterations):
                     return None
-            empty = collect_empty_images(store, frames, targets)
-            config, weights = fit_detector(
-                recipe, store, frames, targets, folder, initial, iterations, empty
-            )
+            empty = collect_empty_images(task, targets)
+            config, weights = fit_detector(task, targets, iterations, empty)
             about = {"detector": config, "new_crops": needs_crops, "labels": digest}
             about["on_trunks"] = not single
             detector = build_detector(config, weights)
-            presence = choose_thresholds(detector, store, frames, empty, single)
+            presence = choose_thresholds(detector, task, empty, single)
             # Stored here, so that a finished fit keeps its points if the recipe changes.
             about["thresholds"] = {**presence, **(recipe.model.get(THRESHOLDS_KEY) or {})}
             folder.mkdir(parents=True, exist_ok=True)
@@ -284,41 +283,38 @@ def _is_complete(root: Path) -> bool:
     return True
 
 
-def collect_empty_images(store: FrameStore, frames: Frames, targets: Targets) -> list[Array]:
+def collect_empty_images(task: DetectorTask, targets: Targets) -> list[Array]:
     """Return the frames that are marked as empty, and the arenas of fixed cameras without animals.
 
     Raises:
         RecordingError: the whole frames cannot be read.
     """
-    marked = [key for key, frame in frames.items() if frame.is_empty]
-    selected = {marked[i]: frames[marked[i]] for i in evenly_spaced(len(marked), MAX_EMPTY_FRAMES)}
-    images = [image for _, image in iter_whole_frames(store, selected)]
+    marked = [key for key, frame in task.frames.items() if frame.is_empty]
+    images = [image for _, image in task.read(_sample(marked, MAX_EMPTY_FRAMES))]
     complete = (key for key, (_, ignored) in targets.items() if not len(ignored))
     recordings = [list(keys) for _, keys in groupby(complete, key=lambda key: key.recording)]
-    for keys in (recordings[i] for i in evenly_spaced(len(recordings), MAX_RECORDINGS)):
-        selected = {keys[i]: frames[keys[i]] for i in evenly_spaced(len(keys), MAX_FRAMES)}
-        whole = [(image, targets[key][0]) for key, image in iter_whole_frames(store, selected)]
+    for keys in _sample(recordings, MAX_RECORDINGS):
+        whole = [(image, targets[k][0]) for k, image in task.read(_sample(keys, MAX_FRAMES))]
         if (arena := erase_animals(whole)) is not None:
             images.append(arena)
     return images
 
 
 def choose_thresholds(
-    detector: InstanceDetector,
-    store: FrameStore,
-    frames: Frames,
-    empty: Sequence[Array],
-    is_single: bool,
+    detector: InstanceDetector, task: DetectorTask, empty: Sequence[Array], is_single: bool
 ) -> dict[str, float]:
     """Return the ``predict_thresholds`` by which the model decides that an animal is present."""
-    thresholds = {}
+    thresholds, frames = {}, task.frames
     if empty:
         keys = [key for key, frame in frames.items() if frame.labels]
-        keys = [keys[i] for i in evenly_spaced(len(keys), NUM_CALIBRATION_FRAMES)]
-        images = (image for _, image in iter_whole_frames(store, {k: frames[k] for k in keys}))
+        images = (image for _, image in task.read(_sample(keys, NUM_CALIBRATION_FRAMES)))
         scores = best_scores(detector, images), best_scores(detector, empty)
         thresholds["min_presence"] = calibrate_presence(*scores)
     if is_single and not any(frame.is_empty for frame in frames.values()):
         thresholds["fallback_score_ratio"] = FALLBACK_RATIO if empty else UNCONDITIONAL_RATIO
         thresholds["min_expected_score"] = FAINT_SCORE
     return thresholds
+
+
+def _sample(items: Sequence[T], count: int) -> list[T]:
+    return [items[i] for i in evenly_spaced(len(items), count)]

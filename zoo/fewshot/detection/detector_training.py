@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from torch import nn
@@ -32,17 +32,31 @@ MAX_INPUT_SIDE_OF_SEVERAL = 80  # bodies that touch are told apart by their outl
 Targets = Mapping[FrameKey, tuple[Array, Array]]
 
 
+class DetectorTask(NamedTuple):
+    """What all trainings of a detector share.
+
+    Attributes:
+        recipe: with the options that follow from the labels.
+        store, frames: the labelled set, and its whole frames.
+        folder: for the runs.
+        initial: a detector to start from.
+    """
+
+    recipe: Recipe
+    store: FrameStore
+    frames: Frames
+    folder: Path
+    initial: nn.Module | None = None
+
+    def read(self, keys: Iterable[FrameKey]) -> Iterator[tuple[FrameKey, Array]]:
+        """See :func:`iter_whole_frames`."""
+        return iter_whole_frames(self.store, self.frames, keys)
+
+
 def fit_detector(
-    recipe: Recipe,
-    store: FrameStore,
-    frames: Frames,
-    targets: Targets,
-    folder: Path,
-    initial: nn.Module | None,
-    iterations: float,
-    empty: Sequence[Array] = (),
+    task: DetectorTask, targets: Targets, iterations: float, empty: Sequence[Array] = ()
 ) -> tuple[dict[str, Any], Weights]:
-    """Return the config and the weights of the recipe's detector, trained in ``folder``.
+    """Return the config and the weights of the recipe's detector.
 
     The recipe's variables ``crop_sides`` and ``input_side`` are derived from the targets. A
     detector without trainable parameters is only built. ``empty`` are whole frames (H, W, 3)
@@ -51,8 +65,9 @@ def fit_detector(
     Raises:
         RecordingError: the whole frames cannot be read.
     """
+    recipe, store, frames, folder, initial = task
     keys = list(targets)[:: math.ceil(len(targets) / MAX_FRAMES)]
-    _, first_image = next(iter_whole_frames(store, {keys[0]: frames[keys[0]]}))
+    _, first_image = next(task.read(keys[:1]))
     sides = np.concatenate([targets[key][0][:, 2] for key in keys])
     crop_sides = [round(float(side), 1) for side in np.percentile(sides, (0, 50, 100))]
     zoom = np.sqrt(INPUT_PIXELS / first_image[..., 0].size)
@@ -68,8 +83,7 @@ def fit_detector(
     if not is_trainable(detector):
         return config, detector.state_dict()
     scale = min(OVERSAMPLING * input_side / crop_sides[1], 1.0)
-    selected = {key: frames[key] for key in keys}
-    whole = track_progress(iter_whole_frames(store, selected), len(keys), "reading whole frames")
+    whole = track_progress(task.read(keys), len(keys), "reading whole frames")
     labelled = (
         DetectorFrame(image, *targets[key], frames[key].labels.xy[: len(targets[key][0])])
         for key, image in whole

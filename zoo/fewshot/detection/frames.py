@@ -109,34 +109,32 @@ def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
     return frames
 
 
-def iter_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[FrameKey, Array]]:
-    """Yield the frames (H, W, 3) uint8 RGB in their order, with one pass over each video.
+def iter_whole_frames(
+    store: FrameStore, frames: Frames, keys: Iterable[FrameKey]
+) -> Iterator[tuple[FrameKey, Array]]:
+    """Yield some frames (H, W, 3) uint8 RGB in their order, with one pass over each video.
 
     Raises:
         RecordingError: a recording is gone, or is no longer the one that the set was made of.
     """
     try:
-        yield from _read_whole_frames(store, frames)
+        store = FrameStore(store.root, COMPARED_SIZE, cache=False)
+        for recording, group in groupby(keys, key=lambda key: key.recording):
+            own = list(group)
+            images: Iterable[Array]
+            if all(files := [frames[key].file for key in own]):
+                images = (read_frame(file) for file in files if file)
+            elif is_video(Path(recording)) and all(key.name.isdecimal() for key in own):
+                clip, _ = frames[own[0]].views[0]
+                images = store.open_video(clip).pick(int(key.name) for key in own)
+            else:
+                raise OSError(f"the whole frames of '{recording}' cannot be read")
+            for key, image in zip(own, images):
+                if not _shows(image, store, frames[key].views[0]):
+                    raise OSError(f"'{recording}' has changed since the set was prepared")
+                yield key, image
     except OSError as error:
         raise RecordingError(str(error)) from error
-
-
-def _read_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[FrameKey, Array]]:
-    store = FrameStore(store.root, COMPARED_SIZE, cache=False)
-    for recording, group in groupby(frames, key=lambda key: key.recording):
-        keys = list(group)
-        images: Iterable[Array]
-        if all(files := [frames[key].file for key in keys]):
-            images = (read_frame(file) for file in files if file)
-        elif is_video(Path(recording)) and all(key.name.isdecimal() for key in keys):
-            clip, _ = frames[keys[0]].views[0]
-            images = store.open_video(clip).pick(int(key.name) for key in keys)
-        else:
-            raise OSError(f"the whole frames of '{recording}' cannot be read")
-        for key, image in zip(keys, images):
-            if not _shows(image, store, frames[key].views[0]):
-                raise OSError(f"'{recording}' has changed since the set was prepared")
-            yield key, image
 
 
 def _shows(image: Array, store: FrameStore, view: FrameId) -> bool:
@@ -202,6 +200,7 @@ def crop_prefix(store: FrameStore, key: FrameKey, frame: WholeFrame) -> str:
     return f"{store.name(frame.views[0][0])}/{Path(key.name).stem}"
 
 
+@dataclass
 class InstanceCrops:
     """A reader with a clip of one frame per instance.
 
@@ -211,16 +210,14 @@ class InstanceCrops:
         detector: finds the instances of the other frames.
     """
 
+    store: FrameStore
+    frames: Frames
+    crops: dict[FrameKey, Array]
+    detector: InstanceDetector
     lossless = own_recordings = False
 
-    def __init__(
-        self,
-        store: FrameStore,
-        frames: Frames,
-        crops: dict[FrameKey, Array],
-        detector: InstanceDetector,
-    ) -> None:
-        self.store, self.frames, self.crops, self.detector = store, frames, crops, detector
+    def __post_init__(self) -> None:
+        store = self.store
         self.keypoint_names, self.edges = store.keypoint_names, store.edges
         self.flip_pairs = store.flip_pairs
         title, licence = (store.about.get(key, "") for key in ("title", "licence"))
@@ -234,7 +231,7 @@ class InstanceCrops:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<clip>/<frame>/<instance>``."""
-        images = iter_whole_frames(self.store, self.frames)
+        images = iter_whole_frames(self.store, self.frames, self.frames)
         for key, image in track_progress(images, len(self.frames), "cropping"):
             if (frame := self.frames[key]).is_empty:
                 continue

@@ -27,8 +27,13 @@ from registry.type_aliases import Array
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.evaluation.batch_predict import BATCH_SIZE, to_batch
 from zoo.fewshot.evaluation.model_selection import Validation, choose_models
-from zoo.fewshot.evaluation.report import FitResult, method_folder, summarize
-from zoo.fewshot.labels.next_frame import least_confident, write_next_frame
+from zoo.fewshot.evaluation.report import (
+    FitResult,
+    least_confident,
+    method_folder,
+    summarize,
+    write_next_frame,
+)
 from zoo.fewshot.planning.plan import Run
 from zoo.fewshot.planning.schedule import StageScores
 from zoo.fewshot.planning.timing import time_call

@@ -62,7 +62,7 @@ class Validation(NamedTuple):
     @property
     def best(self) -> Candidate:
         """The more accurate one."""
-        return self.small if self.large is None else min(self.small, self.large, key=_error)
+        return self.large if self.large and self.large.error < self.small.error else self.small
 
 
 def choose_models(plan: Runs, validation: Validation) -> dict[str, Candidate]:
@@ -193,10 +193,6 @@ def expect_scores(assembler: Assembler, choice: EnsembleConfig, stage: int) -> E
     found = assembler.predict(assembler.plan.final, replace(choice, final=False), stage, images)
     mean_score = float(found[..., 2].mean())
     return replace(choice, min_mean_score=round(MIN_RELATIVE_TRAINING_SCORE * mean_score, 3))
-
-
-def _error(candidate: Candidate) -> float:
-    return candidate.error
 
 
 def _reweight(members: Members, feature_weight: float) -> Members:

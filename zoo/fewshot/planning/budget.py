@@ -16,19 +16,21 @@ from registry.errors import ConfigError
 from registry.limits import MAX_MINUTES, refuse_above
 from registry.runtime.device import select_device
 from zoo.fewshot.evaluation.cross_validation import NUM_FOLDS
-from zoo.fewshot.labels.propagation import choose_rotation, covers_set
 from zoo.fewshot.planning.config_options import MOSTLY_UPRIGHT_ROTATION_DEG, is_mostly_upright
+from zoo.fewshot.planning.propagation import choose_rotation, covers_set
 from zoo.fewshot.planning.schedule import (
     MIN_FINETUNING_EPOCHS,
     PLAN_FILE,
+    PSEUDO_LABELS_FILE,
+    TRIALS_DIR,
     Schedule,
     Stage,
     StageMaker,
 )
 from zoo.fewshot.planning.sizes import apply_sizes, choose_sizes
-from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
 from zoo.fewshot.planning.timing import Timing
 from zoo.fewshot.recipe import PIXELS, Recipe
+from zoo.fewshot.settings import has_begun
 from zoo.training.labels.label_table import among, frame_name, labelled_instances
 
 PLANNED_SHARE = 0.96  # of the budget; stages rather take longer than predicted
@@ -186,7 +188,6 @@ def open_budget(
     request: Request,
     *,
     has_backbone: bool,
-    has_begun: bool,
     known: Collection[str],
     initial_sizes: dict[str, Any] | None,
     is_propagated: bool = False,
@@ -197,7 +198,6 @@ def open_budget(
         out, store, request: those of the ``fit``.
         recipe: with the number of keypoints.
         has_backbone: whether a head is trained.
-        has_begun: whether anything in ``out`` is trained.
         known: frames that the initial model has learned; they cannot validate it.
         initial_sizes: those of the model of ``--init``, which are kept.
         is_propagated: whether the labels of ``store`` are propagated ones.
@@ -220,7 +220,7 @@ def open_budget(
         maker = replace(maker, is_propagated=True, covers_set=covers_set(store))
         if given is not None and given.split:
             raise ConfigError(f"'{plan}' needs labels for a validation split. Leave out --plan.")
-    if has_begun:
+    if has_begun(out):
         schedule = Schedule.load(out / PLAN_FILE)
         if given is not None and given != _restarted(schedule):
             raise ConfigError(f"'{out}' began with another plan than '{plan}'. Give another --out.")

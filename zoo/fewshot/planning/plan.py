@@ -20,8 +20,7 @@ from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
 from zoo.fewshot.detection.decision import TrainedDetector
 from zoo.fewshot.evaluation import cross_validation as cv
-from zoo.fewshot.planning.schedule import Schedule
-from zoo.fewshot.planning.stage_folders import TRIALS_DIR
+from zoo.fewshot.planning.schedule import TRIALS_DIR, Schedule
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.moved_projects import frames_key
 from zoo.training.labels.label_table import FrameId, locate_frames, single_poses, write_labels

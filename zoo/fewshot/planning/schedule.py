@@ -1,4 +1,4 @@
-"""How much a ``fit`` trains, counted in steps: the content of its ``plan.json``."""
+"""How much a ``fit`` trains, counted in steps, and the files that mark how far it has come."""
 
 from __future__ import annotations
 
@@ -35,6 +35,9 @@ MAX_UNLABELLED = 2000  # frames, which are held in memory
 ADAPTATION_SHARE = 0.1  # of the first stage, and of the labelled views, with `adapt_only`
 GPU_FACTOR = 8  # on the default scale
 MIN_FINETUNING_EPOCHS, GPU_FINETUNING_EPOCHS = 10, 40  # shorter fine-tuning gains very little
+TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
+PSEUDO_LABELS_FILE = "learned.csv"  # in a stage's folder; written when it has finished
+PROPAGATED_FILE = "propagated.csv"  # in `TRIALS_DIR`, if the labels are too few for a test
 
 
 @dataclass(frozen=True)

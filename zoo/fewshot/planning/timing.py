@@ -1,8 +1,10 @@
-"""Measure how fast this machine trains, and predict how long a stage of ``fit`` will take."""
+"""Measure how fast this machine trains, and predict and show how long a ``fit`` will take."""
 
 from __future__ import annotations
 
 import math
+import sys
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -11,6 +13,7 @@ from functools import cached_property
 from typing import Any
 
 import torch
+from tqdm import tqdm
 
 from registry.build import build, build_model
 from registry.config.sections import parse_section
@@ -18,6 +21,7 @@ from registry.errors import ConfigError
 from registry.runtime.device import select_device, synchronize
 from registry.runtime.modules import to_channels_last
 from registry.runtime.precision import convert_network, select_precision
+from registry.runtime.progress import REFRESH_INTERVAL_S, progress_bar
 from registry.training.optim.optimizer import build_optimizer
 from registry.training.step import TrainModule, build_optim_wrapper, run_train_step
 from zoo.fewshot.planning.plan import MAX_HELD_OUT
@@ -35,6 +39,8 @@ WORKER_SECONDS, PIXEL_RUN_SECONDS, HEAD_RUN_SECONDS = 8.0, 1.0, 2.5
 # frame with one model, and a step of the detector.
 VIEW_COST, DECODING_COST, DETECTOR_STEP_COST = 1.0, 1.5, 7.0
 NUM_CANDIDATES = 18  # models that validation compares
+LINE_INTERVAL_S = 60.0  # if stderr is not a terminal
+STEPS = 1000
 
 
 @dataclass(frozen=True)
@@ -205,3 +211,38 @@ def _time_steps(
     return StepTime(
         first, min(max(further, first / (2 if select_device().type == "cpu" else 10)), first)
     )
+
+
+class Status:
+    """Shows what ``fit`` is doing, and how much time is left; use it as a context manager."""
+
+    def __init__(self) -> None:
+        self._start = time.monotonic()
+        self._activity, self._end = "starting", self._start
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+
+    def __enter__(self) -> Status:
+        self._bar = progress_bar(STEPS, "fit")
+        self._bar.bar_format = "{desc}: {note}|{bar}|" if sys.stderr.isatty() else "{desc}: {note}"
+        self._bar.leave = False
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: Any) -> None:
+        self._stop.set()
+        self._thread.join()
+        self._bar.close()
+
+    def show(self, activity: str, seconds_left: float) -> None:
+        """Set the present activity, and the time that the whole ``fit`` still needs."""
+        self._activity, self._end = activity, time.monotonic() + seconds_left
+
+    def _run(self) -> None:
+        while not self._stop.wait(REFRESH_INTERVAL_S if sys.stderr.isatty() else LINE_INTERVAL_S):
+            now = time.monotonic()
+            spent, left = now - self._start, self._end - now
+            rest = f"about {tqdm.format_interval(left)} left" if left > 0 else "nearly done"
+            self._bar.note = f"{self._activity}, {tqdm.format_interval(spent)}, {rest}"
+            self._bar.n = min(int(STEPS * spent / (spent + max(left, 0))), STEPS - 1)
+            self._bar.refresh()

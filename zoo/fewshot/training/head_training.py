@@ -101,11 +101,8 @@ def train_head(
     if not (folder / HEAD_FILE).is_file():
         cfg, labels = training_config(plan.head_cfg), _labels(plan, run, stage)
         if settings.finetune:
-            cfg, pseudo_labels, hidden = (
-                finetuning_config(cfg, plan.recipe),
-                labels.select([]),
-                None,
-            )
+            cfg = finetuning_config(cfg, plan.recipe)
+            pseudo_labels, hidden = labels.select([]), None
         share = 1 if run.fold is None else plan.schedule.fold_ratio
         options = length_options(
             cfg, share * settings.head_iterations, settings.batch_factor, settings.lr_factor

@@ -17,10 +17,10 @@ from components.data.tracking.motion.point_tracking import track_forward_backwar
 from components.ops.flips import flip_order
 from registry.config.loader import load_config
 from registry.type_aliases import Array
-from zoo.fewshot.labels.propagation import Keyframes
 from zoo.fewshot.planning.config_options import mirrored_pairs
 from zoo.fewshot.planning.plan import Run, Runs
-from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, PSEUDO_LABELS_FILE
+from zoo.fewshot.planning.propagation import Keyframes
+from zoo.fewshot.planning.schedule import PROPAGATED_FILE, PSEUDO_LABELS_FILE
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
 from zoo.moved_projects import frames_key
 from zoo.training.labels.label_table import (

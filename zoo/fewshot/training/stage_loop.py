@@ -28,10 +28,9 @@ from zoo.fewshot.evaluation.model_selection import (
 from zoo.fewshot.evaluation.report import method_folder, remove_other_models
 from zoo.fewshot.planning.budget import Budget
 from zoo.fewshot.planning.plan import Run, Runs
-from zoo.fewshot.planning.schedule import Schedule, StageScores
-from zoo.fewshot.planning.stage_folders import PSEUDO_LABELS_FILE
+from zoo.fewshot.planning.schedule import PSEUDO_LABELS_FILE, Schedule, StageScores
+from zoo.fewshot.planning.timing import Status
 from zoo.fewshot.recipe import FEATURES, PIXELS
-from zoo.fewshot.status import Status
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.training.head_training import train_head, write_images
 from zoo.fewshot.training.pseudo_labels import (

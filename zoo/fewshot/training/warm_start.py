@@ -20,14 +20,13 @@ from registry.io import checkpoint
 from registry.runtime.progress import write_line
 from registry.training.networks import save_weights
 from zoo.fewshot.planning.plan import FINAL_RUN, INIT_DIR, Run, Runs
-from zoo.fewshot.planning.schedule import ENCODER_KEY
+from zoo.fewshot.planning.schedule import ENCODER_KEY, TRIALS_DIR
 from zoo.fewshot.planning.sizes import (
     adaptation_options,
     apply_sizes,
     large_training_options,
     sizes_of,
 )
-from zoo.fewshot.planning.stage_folders import TRIALS_DIR
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.training.head_training import HEAD_FILE, build_feature_encoder
 from zoo.models.model import Model
@@ -94,11 +93,8 @@ def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:
         init = dict.fromkeys(plan.recipe.pixel_parts, INIT_DIR)
         return replace(run, cfg=load_config(run.cfg, {"train.init": init}))
 
-    clips, known = (
-        {plan.store.name(clip) for clip, _ in plan.labels.row_places},
-        learned_frames(ref),
-    )
-    knows_labels = any(name.rpartition("/")[0] in clips for name in known)
+    clips = {plan.store.name(clip) for clip, _ in plan.labels.row_places}
+    knows_labels = any(name.rpartition("/")[0] in clips for name in learned_frames(ref))
     knows_labels &= not plan.schedule.tests_new_labels
     runs = [run if knows_labels and run.fold is not None else warm(run) for run in plan.runs]
     return replace(plan, runs=runs)

@@ -9,9 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from zoo.hub import cache, upload
-from zoo.hub.lookup import complete_repo_id
-from zoo.hub.upload import PushResult
-from zoo.models.installed import installer
+from zoo.hub.upload import PushResult, complete_repo_id
+from zoo.models.pull import UNKNOWN_LICENSE
 from zoo.package.reader import is_run
 from zoo.package.schema import to_entry_name
 
@@ -126,4 +125,4 @@ def _find_license(model: Any, text: str | None) -> dict[str, str | None]:
         "The card calls the licence of these weights unknown. To let others use them, name one, "
         "such as license='apache-2.0'."
     )
-    return {"license": installer.UNKNOWN_LICENSE}
+    return {"license": UNKNOWN_LICENSE}

@@ -1,4 +1,4 @@
-"""Reading what a package says about its run: how it was trained, its scores and a preview."""
+"""What a package says about its weights: read from their run, or inherited from a package."""
 
 from __future__ import annotations
 
@@ -10,31 +10,35 @@ import shlex
 import subprocess
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
+import torch
 from PIL import Image
-from torch import nn
+from torch import Tensor, nn
 
 from components.data.media.own_results import NOTE, png_metadata
 from registry.build import resolve
 from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
-from registry.config.init_from import init_sources
+from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
-from registry.config.options import options_between
 from registry.docstrings import get_docstring
 from registry.errors import ConfigError
-from registry.io import provenance
+from registry.io import checkpoint, provenance
 from registry.io.run_record import read_run_record
 from registry.migrations.former_configs import config_of_model
 from registry.runtime import shell
+from registry.runtime.progress import write_line
 from registry.training.initial_weights import CREDITS_KEY
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
-from zoo.catalog.model_refs import CHECKPOINTS
+from zoo.catalog.model_refs import CHECKPOINTS, Access
+from zoo.errors import ZooError
 from zoo.models.architecture import get_architecture
+from zoo.models.load import read_backbones
+from zoo.models.model import Model
 from zoo.models.privacy import (
     OWN_MODEL,
     PRIVATE,
@@ -42,16 +46,22 @@ from zoo.models.privacy import (
     is_public_name,
     redact,
 )
+from zoo.models.publishing.model_card.card import find_credits
 from zoo.models.runs import describe_fit, training_seconds
 from zoo.package import schema
+from zoo.package.card_edits import get_user_notes
+from zoo.package.reader import Package, open_package
+from zoo.package.safetensors_io import read_tensors
 
-DERIVED_KEYS = ("origins", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
+DERIVED_KEYS = ("origins.", CREDITS_KEY, NOTES_KEY, INFERRED_KEY)  # follow from the other keys
 MAX_PREVIEW_BYTES = 100_000
 COPIED_RESULT_KEYS = ("protocol", "metric", "unit", "value", "n", "crop", "higher_is_better")
 SYNTHETIC_DATASETS = ("datasets/puppets", "datasets/standin")  # their images are free to publish
 
 
 Scores = tuple[Sequence[Mapping[str, Any]], datetime]  # the rows of a metrics.json, and their date
+LASTING_KEYS = ("mask_supervision", "finders")  # they stay true after more training
+Weights = Mapping[str, Tensor]
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,8 +265,39 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path, words: Collection[str]
     }
     adapted = load_config(config, variables)
     cfg = redact(cfg, {*words, *find_public_words(None, adapted)})
-    options = options_between(adapted, cfg)
-    return variables | {k: v for k, v in options.items() if not k.startswith(DERIVED_KEYS)}
+    expected, actual = dict(flatten(adapted)), dict(flatten(cfg))
+    keys = [
+        key
+        for key in {**expected, **actual}
+        if actual.get(key) != expected.get(key) and not key.startswith(DERIVED_KEYS)
+    ]
+    options = {key: actual.get(key) for key in keys}
+    added = [key for key in keys if _is_new_part(key, expected)]
+    removed = [
+        key
+        for key in keys
+        if key not in actual
+        and (
+            key.startswith("losses.")
+            or (key.startswith("model.") and not _is_new_part(key, actual))
+        )
+    ]
+    for key in keys:  # a metric is removed as a whole
+        metric = ".".join(key.split(".")[:3])
+        if key.startswith("evaluate.metrics.") and _is_new_part(f"{metric}.", actual):
+            del options[key]
+            options[metric] = None
+    # an option can replace a section, but not add a part, or remove a loss or an argument
+    for section in ("model", "losses", "train"):
+        if any(key.startswith(f"{section}.") for key in (*added, *removed)):
+            options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
+            options[section] = cfg[section]
+    return {**variables, **options}
+
+
+def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
+    parent = key[: key.rfind(".") + 1]
+    return not any(other.startswith(parent) for other in expected)
 
 
 def _describe_dataset(
@@ -265,9 +306,14 @@ def _describe_dataset(
     """Return name and split of a dataset: the entry's name, unless its type is overridden."""
     node = cfg.get("data", {}).get(section) or {}
     frames = node.get("frame_dataset", node)
-    replacing = {f"data.{section}", f"data.{section}.frame_dataset", "data"}
-    is_usual = dataset and node and replacing.isdisjoint(overrides or {})
-    name = dataset if is_usual else frames.get("type", "none").split("/")[-1]
+    overridden = any(
+        f"data.{section}.{key}" in (overrides or {}) for key in ("type", "frame_dataset.type")
+    )
+    name = (
+        dataset
+        if dataset and node and not overridden
+        else frames.get("type", "none").split("/")[-1]
+    )
     return {"id": name, "split": _redact_split(frames)}
 
 
@@ -340,3 +386,68 @@ def _encode_png(image: Image.Image) -> bytes:
         if len(buffer.getvalue()) <= MAX_PREVIEW_BYTES:
             return buffer.getvalue()
         image = image.resize((image.width * 4 // 5, image.height * 4 // 5), Image.Resampling.BOX)
+
+
+def inherit_history(model: nn.Module, stored: Weights, name: str, repo_id: str | None) -> History:
+    """Return the part of a loaded model's history that is still true of it.
+
+    Credits always stay. Rounded weights and overrides lose the scores. Weights that have changed
+    otherwise also lose the facts of their training, and name their origin as ``base``.
+
+    Args:
+        model: any pipeline; only one from ``zoo.load`` has a history.
+        stored: its weights, as the new package will give them.
+        name, repo_id: of the new package.
+    """
+    if not isinstance(model, Model) or model._weights_file is None:
+        return History()
+    if model.package is None:
+        history, original = _read_run(model, model._weights_file, name, repo_id)
+    else:
+        history, original = _read_package(model, model.package, model._weights_file.parent)
+    credits = find_credits(model.entry.name, history.training)
+    if credits != find_credits(name, history.training):
+        history = replace(history, training=history.training | credits)
+    state = model.state_dict()
+    keys = stored.keys() & original.keys()
+    if not keys or not all(state[key].equal(original[key].to(state[key])) for key in keys):
+        return _derive(model, history, credits)
+    is_exact = all(torch.equal(stored[key].double(), original[key].double()) for key in keys)
+    return history if is_exact and not model.overrides else replace(history, evaluation=[])
+
+
+def _derive(model: Model, history: History, credits: dict[str, Any]) -> History:
+    """Return the history of weights that only started from those of ``history``."""
+    name = OWN_MODEL if model.package is None else model.entry.name  # a run's is that of its folder
+    base = f"hf:{model.entry.repo_id}" if model.entry.repo_id else name
+    lasting = {key: value for key, value in history.training.items() if key in LASTING_KEYS}
+    preface = f"These notes describe `{base}`, from which this model started.\n\n"
+    notes = preface + history.notes if history.notes else ""
+    return History(training={**lasting, **credits, "base": base}, notes=notes)
+
+
+def _read_run(model: Model, file: Path, name: str, repo_id: str | None) -> tuple[History, Weights]:
+    """Return the history and the weights of a checkpoint; nothing if it cannot be read any more."""
+    assert model.run_config is not None
+    try:
+        saved = checkpoint.load(file)
+        history = read_history(model, model.run_config, file, saved, name=name, repo_id=repo_id)
+    except (OSError, ValueError, ConfigError) as error:
+        write_line(f"The package will lack the history of its run: {error}")
+        return History(), {}
+    return history, checkpoint.model_weights(saved)
+
+
+def _read_package(model: Model, package: Package, root: Path) -> tuple[History, Weights]:
+    """Return the history of a package, and its weights if its files are still the same."""
+    history = History(dict(package.config["training"]), list(package.evaluation["results"]))
+    with suppress(OSError, ZooError):
+        current = open_package(root)
+        if current.digest == package.digest:
+            card = (current.root / "README.md").read_text("utf-8", "replace")
+            assets = [path for path in current.manifest["files"] if path.startswith("assets/")]
+            images = {Path(path).name: (current.root / path).read_bytes() for path in assets}
+            history = replace(history, images=images, notes=get_user_notes(card))
+            backbones = read_backbones(current, Access(offline=True, cache_dir=model.cache_dir))
+            return history, {**backbones, **read_tensors(current.weights)}
+    return history, {}

@@ -34,7 +34,7 @@ from zoo.models.preprocess import Preprocess
 from zoo.models.privacy import find_local_path, redact_backbone, without_local_finder
 from zoo.models.publishing.backbones import find_references
 from zoo.models.publishing.model_card.card import render_card
-from zoo.models.publishing.origin import inherit_history
+from zoo.models.publishing.run_history import inherit_history
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer

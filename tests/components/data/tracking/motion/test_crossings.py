@@ -17,7 +17,7 @@ from tests.support.tiny.walker import (
     draw_masks,
     walk,
 )
-from zoo.fewshot.labels.propagation import propagate_keypoints
+from zoo.fewshot.planning.propagation import propagate_keypoints
 
 ALONG_X = np.array([1.0, 0.0])
 

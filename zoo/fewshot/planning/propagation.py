@@ -45,9 +45,9 @@ from registry.runtime.progress import track_progress, write_line
 from registry.type_aliases import Array
 from zoo.fewshot.evaluation.batch_predict import to_batch
 from zoo.fewshot.planning.config_options import find_mirrored, rotation_spread
-from zoo.fewshot.planning.stage_folders import PROPAGATED_FILE, TRIALS_DIR
+from zoo.fewshot.planning.schedule import PROPAGATED_FILE, TRIALS_DIR
 from zoo.fewshot.recipe import FEATURES, Recipe
-from zoo.fewshot.settings import build_pretrained
+from zoo.fewshot.settings import build_pretrained, has_begun
 from zoo.training.labels.label_table import (
     FrameId,
     add_poses,
@@ -123,7 +123,7 @@ class Keyframes:
 
 
 def open_propagated(
-    store: FrameStore, recipe: Recipe, out: Path, *, has_backbone: bool, has_begun: bool
+    store: FrameStore, recipe: Recipe, out: Path, *, has_backbone: bool
 ) -> tuple[Path, FrameStore]:
     """Return the file of the labels with their propagated copies, and the set with these labels.
 
@@ -133,7 +133,7 @@ def open_propagated(
         ConfigError: the pose is not found again in any other frame.
     """
     file = out / TRIALS_DIR / PROPAGATED_FILE
-    if not (has_begun and file.is_file()):
+    if not (has_begun(out) and file.is_file()):
         labels = single_poses(store)
         if store.has_whole_frames:
             _warn_of_whole_frames(store, labels)
@@ -225,10 +225,8 @@ def _warn_of_lost_points(labels: Labels, found: Array) -> None:
             "{names} could not be followed, and will get low scores. Label another frame, or "
             "widen the crops if they cut it off."
         )
-        finding = Finding(
-            "lost_keypoints", message, names=", ".join(np.array(labels.names)[is_lost])
-        )
-        write_line(finding)
+        names = ", ".join(np.array(labels.names)[is_lost])
+        write_line(Finding("lost_keypoints", message, names=names))
 
 
 def _warn_of_whole_frames(store: FrameStore, labels: Labels) -> None:

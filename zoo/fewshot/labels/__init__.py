@@ -1,1 +1,0 @@
-"""The labels from which ``fit`` learns."""
