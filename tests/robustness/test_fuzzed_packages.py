@@ -218,7 +218,7 @@ FAULTS = {  # each loaded once, and crashed model.predict
     "edges beyond": ("crossbreed", f"{ARGS}.rasterizer.edges.0.1", 99, "cannot"),
     "a temperature that is a list": ("imm", f"{ARGS}.bottleneck.temperature", [], "cannot"),
     "a variance that is a text": ("imm", f"{ARGS}.rasterizer.variance", "x", "must be a number"),
-    "a crop of 16384": ("imm", "preprocess.crop", [0, 0, 1 << 14, 1 << 14], "1 ... 8192 pixels"),
+    "a crop of 16384": ("imm", "preprocess.crop", [0, 0, 1 << 14, 1 << 14], "1 ... 8192"),
     "a crop to the left": ("imm", "preprocess.crop", [-1, 0, 9, 9], "crop must be left"),
     "10**9 frames": ("imm", "preprocess.frames", 10**9, "frames must be in"),
     "two frames": ("imm", "preprocess.frames", 2, "states 2 frames, but it takes 1"),

@@ -18,7 +18,7 @@ from markdown_blocks import markdown, table, wrap
 from zoo.catalog import overview
 from zoo.catalog.entry import KINDS, Entry
 from zoo.catalog.index import all_methods
-from zoo.catalog.scores import Score, describe_runs
+from zoo.catalog.index_file import Score, describe_runs
 
 REQUEST = re.compile(r"(<!-- (scores|headline): (.+?) -->\n).*?(?=<!-- end -->)", re.DOTALL)
 TUNED, NOTHING = "tuned on the test data", "nothing"

@@ -24,7 +24,7 @@ import zoo
 from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from registry.type_aliases import Array
-from zoo.catalog.scores import Score
+from zoo.catalog.index_file import Score
 from zoo.fewshot.planning.schedule import PROPAGATED_FILE, TRIALS_DIR
 
 TUNING_CLIPS = (

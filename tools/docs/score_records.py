@@ -10,7 +10,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-from zoo.catalog.scores import Score
+from zoo.catalog.index_file import Score
 
 ROOT = Path(__file__).resolve().parents[2]
 INDEX = ROOT / "zoo/index.json"

@@ -48,7 +48,7 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     kind: str = ""  # one of zoo.catalog.entry.KINDS, if stated
     subject: str = ""  # what a model for users' recordings does, in a few words
     part_of: str = ""  # for a stage, an entry that starts from it
-    scores: tuple[dict[str, Any], ...] = ()  # on benchmarks; see zoo.catalog.scores
+    scores: tuple[dict[str, Any], ...] = ()  # on benchmarks; see zoo.catalog.index_file
     finder: str = ""  # the subject finder for ``--crop``, if its package records none
 
     def __repr__(self) -> str:

@@ -39,7 +39,7 @@ def run(
     """Run the command."""
     from components.data.formats.text import read_text
     from zoo.convert import VGG, convert
-    from zoo.convert.locations import describe_location
+    from zoo.convert.download import describe_location
     from zoo.models.pull import (
         UNKNOWN_LICENSE,
         find_installable_entry,
@@ -55,20 +55,19 @@ def run(
             raise UsageError("--out needs --license: that of the weights, apache-2.0, other ...")
         options["license"] = "other" if license_text else UNKNOWN_LICENSE
     text = read_text(license_text) if license_text else None
-    if out is not None and not install:
-        package_dir = convert(source, file, out, license_text=text, **options)
-        return CommandResult({"path": package_dir}, [str(package_dir)])
-    if source == VGG:
-        raise UsageError(f"{VGG} is a loss's network, not an entry. Give --out without --install.")
-    assert install is not None
-    name = find_installable_entry(install).name
-    options["config"] = options["config"] or name
+    if install:
+        if source == VGG:
+            raise UsageError(
+                f"{VGG} is a loss's network, not an entry. Give --out without --install."
+            )
+        options["config"] = options["config"] or install
+        find_installable_entry(install)
     with tempfile.TemporaryDirectory() as temporary:
-        package_dir = convert(
-            source, file, out or Path(temporary, name), license_text=text, **options
+        path = convert(
+            source, file, out or Path(temporary, "package"), license_text=text, **options
         )
-        root = install_package(
-            open_package(package_dir), name, f"checkpoint {describe_location(file)}"
-        )
-    lines = [*([str(package_dir)] if out else []), installed_message(name)]
-    return CommandResult({"path": package_dir if out else root, "installed": name}, lines)
+        if not install:
+            return CommandResult({"path": path}, [str(path)])
+        root = install_package(open_package(path), install, f"checkpoint {describe_location(file)}")
+    lines = [*([str(path)] if out else []), installed_message(install)]
+    return CommandResult({"path": path if out else root, "installed": install}, lines)

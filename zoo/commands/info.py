@@ -11,8 +11,8 @@ from zoo.catalog import overview
 from zoo.catalog.entry import KINDS, Entry
 from zoo.catalog.former import describe_former, was_bundled
 from zoo.catalog.index import is_known
+from zoo.catalog.index_file import describe_runs
 from zoo.catalog.overview import convert_command, pull_command
-from zoo.catalog.scores import describe_runs
 from zoo.cli.output import (
     NAMESPACE_OPTION,
     REF_HELP,
@@ -23,8 +23,7 @@ from zoo.cli.output import (
 )
 from zoo.formatting import format_number, to_json
 from zoo.models.publishing.model_card.description import RESULT_ORIGINS, get_backbone_license
-from zoo.package.backbones import get_references
-from zoo.package.schema import describe_input
+from zoo.package.schema import describe_input, get_references
 
 if TYPE_CHECKING:
     from zoo.models.info import ModelInfo

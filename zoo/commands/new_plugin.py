@@ -97,7 +97,8 @@ def normalize_name(name: str) -> str:
 
 def write_plugin(folder: Path, dashed: str) -> list[str]:
     """Write the template under another name; return the paths of its files."""
-    root = find_template()
+    zoo = Path(__file__).resolve().parents[1]  # a wheel has the template there
+    root = zoo / "template" if (zoo / "template").is_dir() else zoo.parent / "examples/plugin"
     (folder / ".gitattributes").write_bytes(GIT_ATTRIBUTES.encode())
     written = [".gitattributes"]
     for path in TEMPLATE_FILES:
@@ -119,9 +120,3 @@ def replace_template_name(text: str, dashed: str) -> str:
     """Replace the template's name: with dashes next to dashes, otherwise with underscores."""
     text = re.sub(r"(?<=-)example|example(?=-)", dashed, text)
     return text.replace("example", dashed.replace("-", "_"))
-
-
-def find_template() -> Path:
-    """Return the folder of the template: beside this module in a wheel, else in the checkout."""
-    root = Path(__file__).resolve().parents[1]
-    return root / "template" if (root / "template").is_dir() else root.parent / "examples/plugin"

@@ -84,7 +84,7 @@ def convert(
     if source not in SOURCES:
         raise ConfigError(f"there is no converter '{source}'.{did_you_mean(source, SOURCES)}")
     check_license(license, bool(options.get("license_text")) or source == VGG, source)
-    from zoo.convert.locations import is_remote, local_checkpoint
+    from zoo.convert.download import is_remote, local_checkpoint
 
     out = Path(out)
     overwrite = options.get("overwrite", False)
@@ -156,8 +156,12 @@ def load(source: str, file: str | Path) -> dict[str, Tensor]:
     Raises:
         ConfigError: the file cannot be read, or belongs to another model.
     """
-    state: dict[str, Tensor] = _import_converter(source).load(file)
-    return state
+    from zoo.convert.torch_checkpoint import read_state_dicts
+
+    converter = _import_converter(source)
+    if hasattr(converter, "load"):  # its file does not simply hold a state dict for each network
+        return dict(converter.load(file))
+    return dict(converter.convert(read_state_dicts(file, converter.NETWORKS)))
 
 
 def _import_converter(source: str) -> Any:

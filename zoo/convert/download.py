@@ -1,4 +1,4 @@
-"""Downloading a file over HTTP, whole or not at all.
+"""Downloading a file over HTTP, whole or not at all, and finding a checkpoint by its location.
 
 Datasets have many gigabytes, so a cut download must continue, and only with the same version of
 the file. pooch starts again from the first byte, and urllib3's ``Retry`` ends where the body of a
@@ -9,21 +9,27 @@ from __future__ import annotations
 
 import errno
 import re
+import shutil
 import socket
+import tempfile
 import time
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from http.client import HTTPException
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 from urllib.error import HTTPError
 from urllib.parse import parse_qs, unquote, urlsplit
 from urllib.request import Request, urlopen
 from zipfile import BadZipFile, ZipFile
 
+from registry.errors import ConfigError
 from registry.io import downloads
 from registry.io.atomic import translate_disk_errors
+from registry.io.downloads import MissingWeightsError, hub_file
 from registry.io.folders import sha256
 from registry.runtime.progress import progress_bar, write_line
 from zoo.errors import DownloadError
@@ -38,6 +44,9 @@ RETRY_SECONDS: tuple[float, ...] = (1, 4, 15)  # the pauses between attempts tha
 PASSING_STATUSES = (408, 429, 500, 502, 503, 504)  # the server is busy, or restarts
 MAX_PAUSE_SECONDS = 600  # that a server may ask for; then it is better to run the command later
 LOST_NETWORK = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTUNREACH, socket.EAI_AGAIN)
+HUB_FILE = re.compile(r"hf:(?P<repo>[\w.-]+/[\w.-]+)/(?P<file>[^@]+)(@(?P<revision>.+))?")
+TENSORFLOW_INDEX = re.compile(r"\.index(?=$|[?#@])")
+TENSORFLOW_DATA = ".data-00000-of-00001"
 
 
 class _PassingError(DownloadError):
@@ -229,3 +238,80 @@ def _is_damaged_zip(file: Path) -> bool:
             return size > MAX_BYTES or archive.testzip() is not None
     except (*ZIP_ERRORS, OSError):
         return True
+
+
+def is_remote(location: str | Path) -> bool:
+    """Return whether a checkpoint must be downloaded."""
+    return is_url(location) or str(location).startswith("hf:")
+
+
+def describe_location(location: str | Path) -> str:
+    """Return a location as messages and the origin of installed weights show it."""
+    if is_url(location):
+        return public_url(str(location))
+    return str(location if is_remote(location) else Path(location).absolute())
+
+
+@contextmanager
+def local_checkpoint(location: str | Path, member: str | None = None) -> Iterator[Path]:
+    """Yield the path of a checkpoint; only the Hub's cache keeps a download after the block.
+
+    Args:
+        location: a path, a URL or ``hf:OWNER/REPO/FILE[@REVISION]``. The ``.index`` of a TensorFlow
+            checkpoint brings its data file along.
+        member: the checkpoint's path within an archive, if the location is a ``.zip``.
+
+    Raises:
+        DownloadError: it cannot be downloaded.
+        ConfigError: the location is malformed, or the archive lacks the checkpoint.
+    """
+    with tempfile.TemporaryDirectory(prefix="keypoint-zoo-") as temporary:
+        folder = Path(temporary)
+        file = Path(location)
+        if is_remote(location):
+            file = _fetch_location(str(location), folder)
+            if file.suffix == ".index":
+                address = str(location).partition("#")[0]
+                _fetch_location(TENSORFLOW_INDEX.sub(TENSORFLOW_DATA, address), folder)
+        try:
+            if member and file.suffix == ".zip" and file.is_file():
+                file = _extract(file, member, folder)
+            yield file
+        except ConfigError as error:
+            if file.parent != folder:
+                raise
+            # the temporary file will be gone when the message is read
+            raise ConfigError(str(error).replace(str(file), describe_location(location))) from error
+
+
+def _fetch_location(location: str, folder: Path) -> Path:
+    if is_url(location):
+        return download(location, folder)
+    match = HUB_FILE.fullmatch(location)
+    if match is None:
+        raise ConfigError(f"'{location}' names no file on the Hub. Write hf:OWNER/REPO/FILE.")
+    try:
+        return hub_file(match["repo"], match["revision"], match["file"])
+    except MissingWeightsError as error:
+        raise DownloadError(error.args[0]) from error
+
+
+def _extract(file: Path, member: str, folder: Path) -> Path:
+    """Extract the files of one checkpoint, at any depth of an archive; return its path."""
+    pattern = re.compile(rf"(.*/)?{re.escape(member)}(\.index|\.data-\d+-of-\d+)?")
+    try:
+        with ZipFile(file) as archive:
+            if any(name.endswith("/data.pkl") for name in archive.namelist()):
+                return file  # torch wrote it
+            records = [each for each in archive.infolist() if pattern.fullmatch(each.filename)]
+            if sum(record.file_size for record in records) > MAX_BYTES:
+                raise ValueError("its content is too large")
+            for record in records:
+                target = folder / PurePosixPath(record.filename).name
+                with archive.open(record) as source, target.open("wb") as out:
+                    shutil.copyfileobj(source, out)
+    except ZIP_ERRORS as error:
+        raise ConfigError(f"{file} cannot be unpacked ({error}). Download it again.") from error
+    if not records:
+        raise ConfigError(f"{file} has no {member}. Unpack it, and convert the checkpoint in it.")
+    return folder / PurePosixPath(member).name

@@ -11,7 +11,7 @@ from torch import Tensor
 
 from registry.errors import ConfigError
 from registry.legacy_weights import is_legacy_file
-from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
+from zoo.convert.torch_checkpoint import Rules, State, rename_all
 
 NETWORKS = ("kp_detector", "generator")  # and "discriminator", in most files
 
@@ -66,11 +66,6 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
         if heads:
             converted[f"encoder.head.{parameter}"] = torch.cat(heads)
     return converted
-
-
-def load(path: str | Path) -> State:
-    """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
-    return convert(read_state_dicts(path, NETWORKS))
 
 
 def settings(path: Path, is_released: bool) -> dict[str, Any]:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from pathlib import Path
 
 from torch import Tensor
 
-from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
+from zoo.convert.torch_checkpoint import Rules, State, rename_all
 
 NETWORKS = ("kp_detector", "generator")  # and "discriminator", in most files
 
@@ -39,8 +38,3 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
     """Rename all keys, and squeeze the time axis of 3D kernels; see :func:`rename_all`."""
     converted = rename_all(states, RULES, NETWORKS)
     return {key: value.squeeze(2) if value.ndim == 5 else value for key, value in converted.items()}
-
-
-def load(path: str | Path) -> State:
-    """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
-    return convert(read_state_dicts(path, NETWORKS))

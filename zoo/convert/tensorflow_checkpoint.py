@@ -58,7 +58,8 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
         header = dict(iter_fields(entries.pop(b"")))
         if header.get(ENDIANNESS):
             raise ValueError("its numbers are big-endian")
-        selected = {k.decode(): v for k, v in entries.items() if select(k.decode())}
+        names = filter(select, map(bytes.decode, entries))
+        selected = {name: dict(iter_fields(entries[name.encode()])) for name in names}
     except DAMAGE_ERRORS as error:
         raise ConfigError(
             f"{index} is not an index of a TensorFlow checkpoint, or is damaged: {error}. Copy or "
@@ -66,9 +67,8 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
         ) from error
     arrays: dict[str, NDArray[np.float32]] = {}
     remaining_bytes = sum(file.stat().st_size for file in data_files.values())
-    for name, message in selected.items():
+    for name, entry in selected.items():
         try:
-            entry = dict(iter_fields(message))
             shard, num_shards = entry.get(SHARD_ID, 0), header.get(NUM_SHARDS, 0)
             file = data_files.get(f"data-{shard:05d}-of-{num_shards:05d}")
             if file is None:

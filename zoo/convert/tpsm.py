@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from pathlib import Path
 
 import torch
 from torch import Tensor
 
-from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
+from zoo.convert.torch_checkpoint import Rules, State, rename_all
 
 NETWORKS = ("kp_detector", "dense_motion_network", "inpainting_network")  # bg_predictor is optional
 
@@ -48,8 +47,3 @@ RULES: dict[str, Rules] = {
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
     """Rename all keys, and start the dropout schedule at step 0; see :func:`rename_all`."""
     return {**rename_all(states, RULES, NETWORKS), "motion.share.done": torch.tensor(0)}
-
-
-def load(path: str | Path) -> State:
-    """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
-    return convert(read_state_dicts(path, NETWORKS))

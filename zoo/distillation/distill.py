@@ -40,6 +40,7 @@ from zoo.distillation.adaptation import (
 from zoo.distillation.student import (
     CROPS_DIR,
     POINTS_FILE,
+    TEACHER_DIR,
     build_student_config,
     has_masked_video,
     is_filmed,
@@ -53,7 +54,6 @@ from zoo.models.model import MAX_CROP_ASPECT, Model
 from zoo.training.prepare import prepare
 
 BASE_CONFIG = "distilled_frames"
-TEACHER_DIR = "teacher"  # in the run's folder; holds the teacher's weights for train.init
 ADAPTATION_DIR = "adaptation"  # in the same; holds the images that the teacher has labelled
 MAX_INPUT_SIZE = 128  # of the U-Net
 SIZE_MULTIPLE = 16  # that it needs
@@ -132,7 +132,7 @@ def distill(
             yield
 
     if is_video and not recordings:
-        cfg = build_student_config(model, teacher, data, out, overrides, TEACHER_DIR)
+        cfg = build_student_config(model, teacher, data, out, overrides)
         with begin():
             prepare_data(model, data, out, subject)
             return train_network(cfg, out, command="distill")
@@ -150,20 +150,17 @@ def distill(
         # After that file, the crops are whole, wherever the data are now.
         if crops and not (out / "last.pth").is_file():
             write_line(f"{data}: cropping to the subject, as in the teacher's training.")
-            _prepare_crops(Cropping.of_model(model, subject=subject), data, root)
+            cropping = Cropping.of_model(model, subject=subject)
+            prepare(
+                data,
+                root,
+                finder=cropping.finder or LABEL_FREE_FINDER,
+                subject=cropping.subject,
+                size=cropping.size,
+                options={"crop_scale": cropping.scale},
+                verbose=False,
+            )
         return train_network(cfg, out, command="distill")
-
-
-def _prepare_crops(cropping: Cropping, data: Path, folder: Path) -> None:
-    prepare(
-        data,
-        folder,
-        finder=cropping.finder or LABEL_FREE_FINDER,
-        subject=cropping.subject,
-        size=cropping.size,
-        options={"crop_scale": cropping.scale},
-        verbose=False,
-    )
 
 
 def _keep_to_data(data: Path, clips: Sequence[Recording], subject: str | None, out: Path) -> None:

@@ -15,7 +15,7 @@ from components.data.formats.labels import make_labels
 from components.data.media.files import is_video
 from components.data.media.frame import Frame
 from components.data.media.images import read_frame
-from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
+from components.data.media.resize import fit_affine, fit_image, to_normalized, to_pixels
 from components.data.media.video import VideoReader
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore, is_prepared
@@ -47,6 +47,7 @@ from zoo.training.prepare import prepare
 CONFIG = "distilled_student"
 CROPS_DIR = "crops"  # in the run's folder; the prepared set of data that are none
 POINTS_FILE = "teacher.csv"  # in the same
+TEACHER_DIR = "teacher"  # in the same; holds the teacher's weights for train.init
 NUM_COMPARED_FRAMES = 5  # which tell the frames of a video from photographs
 NUM_SOUGHT_FRAMES = 8  # in which a student looks for its subject in a further recording
 MAX_FRAMES = 240  # that the teacher sees, however long the recordings are
@@ -86,16 +87,11 @@ def is_filmed(files: Sequence[Path], model: Model) -> bool:
 
 
 def build_student_config(
-    model: Model,
-    ref: str | Path,
-    data: Path,
-    out: Path,
-    options: Mapping[str, Any],
-    teacher_dir: str,
+    model: Model, ref: str | Path, data: Path, out: Path, options: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the config of the student, whose data `prepare_data` has yet to write.
 
-    A teacher that is a student gives it its network, and the weights in ``out / teacher_dir``.
+    A teacher that is a student gives it its network, and the weights in `TEACHER_DIR`.
     """
     keypoints = model.keypoints
     root = data if is_prepared(data) else out.absolute() / CROPS_DIR
@@ -110,7 +106,7 @@ def build_student_config(
     if is_student(model):
         assert model.preprocess is not None
         defaults |= {"model": node, "image_size": model.preprocess.image_size}
-        defaults["train.init"] = dict.fromkeys(TRAINED_PARTS, teacher_dir)
+        defaults["train.init"] = dict.fromkeys(TRAINED_PARTS, TEACHER_DIR)
     cfg = load_config(CONFIG, {**defaults, **options}) | outer
     if keypoints["semantics"] == "annotated":
         cfg |= {"keypoint_names": keypoints["names"], "flip_pairs": keypoints["flip_pairs"]}
@@ -207,16 +203,12 @@ def _iter_views(model: Model, store: FrameStore, places: Sequence[FrameId]) -> I
         if frame is None:
             yield place, Frame(store.image(*place)), fit_affine((0, 0), crop=window)
         elif scale:
-            window = _rescale(window, scale / store.crop_scale)
+            side = scale / store.crop_scale * window[2]
+            window = window_around(box_centers(window).tolist(), (side, side))
             crop, affine = fit_image(frame, size, crop=window, border=cv2.BORDER_REPLICATE)
             yield place, Frame(crop), affine
         else:  # the model has learned from whole frames
             yield place, Frame(frame), fit_affine(frame.shape[1::-1])
-
-
-def _rescale(window: Crop, factor: float) -> Crop:
-    side = factor * window[2]
-    return window_around(box_centers(window).tolist(), (side, side))
 
 
 def _iter_points(

@@ -34,8 +34,8 @@ from zoo.hub.client import (
     progress_bars,
     translate_hub_errors,
 )
-from zoo.package.backbones import BackboneReference, get_references
 from zoo.package.reader import FILE_PATTERNS, PICKLE_PATTERNS, Package, open_package
+from zoo.package.schema import BackboneReference, get_references
 
 log = logging.getLogger("keypoint_zoo")
 

@@ -13,7 +13,7 @@ from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError, NotCachedError, NoWeightsError
 from zoo.models.locate import file_sizes, locate, resolve_weights
-from zoo.package.backbones import backbone_sizes, count_parameters
+from zoo.package.schema import backbone_sizes, count_parameters
 
 log = logging.getLogger("keypoint_zoo")
 
@@ -60,6 +60,9 @@ def info(ref: str | os.PathLike[str], **access: Any) -> ModelInfo:
         log.warning("No weights from hf:%s: %s", entry.repo_id, reason)
         return ModelInfo(entry._replace(repo_id=None))
     package, config = located.package, located.package.config
+    from registry.plugins import find_plugin  # registry loads mmengine
+
+    missing = [row["component"] for row in config["plugins"] if not find_plugin(row["component"])]
     weights = config["weights"]["model.safetensors"]
     return ModelInfo(
         entry=located.entry,
@@ -70,14 +73,6 @@ def info(ref: str | os.PathLike[str], **access: Any) -> ModelInfo:
         digest=package.digest,
         path=package.root,
         commit=located.commit,
-        missing=missing_components(config),
+        missing=tuple(missing),
         backbones=backbone_sizes(config),
     )
-
-
-def missing_components(config: dict[str, Any]) -> tuple[str, ...]:
-    """Return the plugin components that a package needs and that are not installed."""
-    from registry.plugins import find_plugin
-
-    names = (origin["component"] for origin in config["plugins"])
-    return tuple(name for name in names if find_plugin(name) is None)

@@ -124,8 +124,7 @@ def build(
     reference, entry = resolve_reference(ref, options.revision, options.namespace)
     if reference.kind == "run":
         run = open_run(reference.value)
-        is_saved = run.state is None and run.checkpoint.is_file()
-        state = checkpoint.load(run.checkpoint) if is_saved else run.state or {}
+        state = run.state or (checkpoint.load(run.checkpoint) if run.checkpoint.is_file() else {})
         framing = read_framing(run.config, state, run.checkpoint.parent)
         model = _build_from_config(run.config, run.entry(), overrides, framing)
     elif entry is not None and entry.folder is None and entry.config is not None:

@@ -23,8 +23,8 @@ from zoo.errors import (
 from zoo.models import installed
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
-from zoo.package.backbones import BackboneReference, get_references
 from zoo.package.reader import Package
+from zoo.package.schema import BackboneReference, get_references
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,10 +20,9 @@ from registry.plugins import find_plugin
 from registry.protocols import Pipeline
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import get_arguments
-from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
-from zoo.package.schema import COORDINATES, PREPROCESS
+from zoo.package.schema import COORDINATES, PREPROCESS, get_references
 
 BACKBONE_KEYS = ("name", "license", "hub_id", "file")
 

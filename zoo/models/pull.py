@@ -29,8 +29,8 @@ from zoo.models.locate import (
     locate_backbones,
 )
 from zoo.package import writer as package_writer
-from zoo.package.backbones import backbone_sizes
 from zoo.package.reader import Package, adopt_edited_card
+from zoo.package.schema import backbone_sizes
 from zoo.package.writer import staging_folder, write_package
 
 UNKNOWN_LICENSE = "unknown"  # the Hub's identifier, for weights that stay on this machine

@@ -3,7 +3,7 @@
 ``config.json`` describes the architecture, ``model.safetensors`` has the weights,
 ``evaluation.json`` the scores, ``golden.safetensors`` an input with its outputs, and ``README.md``
 is the model card. ``manifest.json``, written last, has the size and sha256 of all the others.
-The weights of a frozen backbone may stay on the Hub; see :mod:`zoo.package.backbones`.
+The weights of a frozen backbone may stay on the Hub; see :mod:`zoo.package.schema`.
 Nothing is executed or unpickled, or trusted before it is verified. This module needs no torch.
 """
 

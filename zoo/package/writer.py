@@ -117,8 +117,17 @@ def check_destination(dest: Path, overwrite: bool) -> None:
 
 
 def _require_free(dest: Path, overwrite: bool) -> None:
-    if problem := _destination_problem(dest, overwrite):
-        raise FileExistsError(f"'{dest}' {problem}")
+    if os.path.lexists(dest) and (not dest.is_dir() or dest.is_symlink()):
+        raise FileExistsError(f"'{dest}' exists and is not a folder. Give another path.")
+    if not overwrite and dest.is_dir() and any(dest.iterdir()):
+        raise FileExistsError(
+            f"'{dest}' already exists. Give another folder, or (in Python) overwrite=True."
+        )
+    if dest.is_dir() and (unlisted := _find_unlisted_file(dest)):
+        raise FileExistsError(
+            f"'{dest}' contains {unlisted}, so it is not replaced. Give another folder, or remove "
+            "the file."
+        )
 
 
 def _temporary_path(dest: Path, suffix: str) -> Path:
@@ -147,22 +156,6 @@ def folder_state(dest: Path) -> tuple[Any, ...]:
         stat = os.lstat(dest)
         return stat.st_ino, stat.st_ctime_ns, stat.st_mtime_ns, *temporary_folders(dest, "old")
     return None, *temporary_folders(dest, "old")
-
-
-def _destination_problem(dest: Path, overwrite: bool) -> str | None:
-    """Return why ``dest`` cannot be written, or None if it can."""
-    if not os.path.lexists(dest):
-        return None
-    if not dest.is_dir() or dest.is_symlink():
-        return "exists and is not a folder. Give another path."
-    has_files = any(dest.iterdir())
-    if has_files and not overwrite:
-        return "already exists. Give another folder, or (in Python) overwrite=True."
-    if has_files and (unlisted := _find_unlisted_file(dest)):
-        return (
-            f"contains {unlisted}, so it is not replaced. Give another folder, or remove the file."
-        )
-    return None
 
 
 def _find_unlisted_file(dest: Path) -> str | None:

@@ -248,8 +248,11 @@ class OutputFolder:
             made.append((format_name, path))
         for format_name in formats:
             if format_name == "nwb":
+                # Each further individual gets its own file, as ndx-pose's readers require.
                 for index in range(1, tracks.xy.shape[1]):
-                    made.append(("nwb", self._write_other_nwb_file(name, tracks, index)))
+                    path = self.reserve(f"{name}_landmarks_individual{index + 1}.nwb")
+                    write_result(to_labels(tracks.individual(index)), "nwb", path)
+                    made.append(("nwb", path))
             elif format_name in DEEPLABCUT_SUFFIXES:
                 path = self._write_as_deeplabcut_does(name, tracks, format_name)
                 made.append((format_name, path))
@@ -299,12 +302,6 @@ class OutputFolder:
     def _remove_outdated(self, file_name: str) -> None:
         if realpath(self.root / file_name) not in self._protected:
             (self.root / file_name).unlink(missing_ok=True)
-
-    def _write_other_nwb_file(self, name: str, tracks: Tracks, index: int) -> Path:
-        """Give an individual after the first its own file, as ndx-pose's readers require."""
-        path = self.reserve(f"{name}_landmarks_individual{index + 1}.nwb")
-        write_result(to_labels(tracks.individual(index)), "nwb", path)
-        return path
 
     def _write_as_deeplabcut_does(self, name: str, tracks: Tracks, format_name: str) -> Path:
         """Write ``FORMAT/<video><scorer>.*``.

@@ -15,7 +15,8 @@ from components.ops.grid import plane
 from components.ops.landmark_states import STATE_DIMS, constant_velocity, from_states, to_states
 from registry import ConfigError, build
 from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outputs
-from zoo.convert.monkeynet import convert, load
+from zoo.convert import load
+from zoo.convert.monkeynet import convert
 
 SIZES = dict(width=4, max_width=8, depth=2)
 
@@ -375,7 +376,7 @@ def checkpoint() -> dict[str, dict[str, Tensor]]:
 def test_kernels_over_one_frame_lose_it(tmp_path):
     states = checkpoint()
     torch.save({**states, "epoch": 3}, tmp_path / "checkpoint.pth.tar")
-    found = load(tmp_path / "checkpoint.pth.tar")
+    found = load("monkeynet", tmp_path / "checkpoint.pth.tar")
     assert found.keys() == {
         "encoder.head.weight",
         "motion.hourglass.downs.0.conv.weight",

@@ -12,7 +12,7 @@ from tests.support.paths import ROOT
 from tests.support.zoo_packages import evaluation
 from zoo.catalog import index
 from zoo.catalog.entry import KINDS
-from zoo.catalog.scores import join_benchmarks
+from zoo.catalog.index_file import join_benchmarks
 from zoo.cli import main
 from zoo.errors import IntegrityError
 from zoo.package.strict_json import pretty_json

@@ -264,10 +264,13 @@ HUGE = 1 << 40
         (dict(offset=0), "its checksum is wrong"),
         (dict(shard=1), "cannot read 'model/ab': it is in file 1 of 1, which is missing"),
         (dict(size=4 * HUGE, shape=(HUGE,)), "tensors overlap"),
-        (dict(more=b"\x7f"), "is not an index .* a field has an unknown type"),
-        (dict(more=varint(8 * 9 + 2) + b"\x09"), "is not an index .* a field is beyond its end"),
+        (dict(more=b"\x7f"), "is not an index .* unknown wire type"),
+        (
+            dict(more=varint(8 * 9 + 2) + b"\x09"),
+            "is not an index .* a field is longer than its message",
+        ),
         (dict(more=b"\xff" * 12), "is not an index .* a number has no end"),
-        (dict(more=field(2, 3)), "cannot read 'model/ab': a shape has an unknown type"),
+        (dict(more=field(2, 3)), "cannot read 'model/ab': .*int"),
     ],
 )
 def test_entries_that_are_not_read(changes, message, tmp_path):

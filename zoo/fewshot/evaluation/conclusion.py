@@ -78,7 +78,10 @@ def conclude(
         calibrated_logits(mass, mass.new_tensor(TYPICAL)).numpy(),
     )
     provenance.record_scores(out)
-    draw_learning_curve(history, out)
+    names = {"error": "held-out", "small_error": "held-out, small", "training_error": "training"}
+    lines = {name: [(e.minutes, getattr(e, key)) for e in history] for key, name in names.items()}
+    title = "error in % of the crop's side after each stage"
+    write_png(out / CURVE_FILE, plot_curves(lines, title, across="minutes"))
     [entry] = [each for each in history if each.stage == validation.stage]
     images = plan.images(plan.labels.row_places[:BATCH_SIZE])
     exchanged, next_frame = _check_limbs(assembler, models["heatmaps"].choice, entry.stage, given)
@@ -176,17 +179,6 @@ def share_with_twice_the_labels(entry: StageScores) -> float:
 def limiting_factor(entry: StageScores) -> Literal["labels", "minutes"]:
     """Return "minutes" if the model is hardly better on its training frames than on others."""
     return "minutes" if entry.training_error > UNDERFIT_RATIO * entry.error else "labels"
-
-
-def draw_learning_curve(history: Sequence[StageScores], out: Path) -> None:
-    """Write `CURVE_FILE`: the errors after each stage against the minutes."""
-    names = {"error": "held-out", "small_error": "held-out, small", "training_error": "training"}
-    lines = {
-        name: [(each.minutes, getattr(each, key)) for each in history]
-        for key, name in names.items()
-    }
-    title = "error in % of the crop's side after each stage"
-    write_png(out / CURVE_FILE, plot_curves(lines, title, across="minutes"))
 
 
 def crops_per_second(folder: Path, images: Sequence[Array]) -> float:

@@ -108,10 +108,8 @@ def _pseudo_labels(assembler: Assembler, run: Run, stage: int, teacher: Ensemble
 def _missing_share(run: Run, labels: Labels) -> Array:
     """Return how often each keypoint (J,) is missing, also in the mirrored images."""
     share = np.isnan(labels.xy[..., 0]).mean(axis=0)
-    mirrored = share[
-        flip_order(len(share), mirrored_pairs(run.cfg["data"].get("transforms")) or ())
-    ]
-    return np.asarray((share + mirrored) / 2)
+    pairs = mirrored_pairs(run.cfg["data"].get("transforms")) or ()
+    return np.asarray((share + share[flip_order(len(share), pairs)]) / 2)
 
 
 def _hidden_share(run: Run) -> Array:

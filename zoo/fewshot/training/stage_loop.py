@@ -31,7 +31,7 @@ from zoo.fewshot.planning.plan import Run, Runs
 from zoo.fewshot.planning.schedule import PSEUDO_LABELS_FILE, Schedule, StageScores
 from zoo.fewshot.planning.timing import Status
 from zoo.fewshot.recipe import FEATURES, PIXELS
-from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
+from zoo.fewshot.training.assembly import Assembler
 from zoo.fewshot.training.head_training import train_head, write_images
 from zoo.fewshot.training.pseudo_labels import (
     has_pseudo_labels,
@@ -80,8 +80,12 @@ def train_stages(
                 saved = _save(assembler, validation)
         else:
             teacher = assembler.default_choice(index)
-            is_new = False
-            _save_untested(assembler, teacher, index)
+            is_new, models = False, {"heatmaps": teacher}
+            if teacher.feature_weight:
+                models["small"] = replace(teacher, feature_weight=0)
+            for method, choice in models.items():
+                folder = method_folder(assembler.out, method)
+                assembler.save(expect_scores(assembler, choice, index), folder, index)
         if is_fresh:
             budget.note_duration(index, budget.seconds - start)
         budget.save()
@@ -133,13 +137,6 @@ def _save(assembler: Assembler, validation: Validation) -> Validation:
         assembler.save(calibrate(assembler.plan, candidate), folder, validation.stage)
     remove_other_models(assembler.out, models)
     return validation
-
-
-def _save_untested(assembler: Assembler, choice: EnsembleConfig, index: int) -> None:
-    assembler.save(expect_scores(assembler, choice, index), assembler.out, index)
-    if choice.feature_weight:
-        small = expect_scores(assembler, replace(choice, feature_weight=0), index)
-        assembler.save(small, method_folder(assembler.out, "small"), index)
 
 
 def _announce(schedule: Schedule, index: int, out: Path) -> None:

@@ -18,8 +18,7 @@ from torch import Tensor, nn
 from components.layers.pretrained.backbone import HUB_FILENAME, read_backbone_weights
 from registry.io import folders
 from zoo.models.metadata import pretrained_backbones
-from zoo.package.backbones import BackboneReference, get_references
-from zoo.package.schema import is_repo_id
+from zoo.package.schema import BackboneReference, get_references, is_repo_id
 
 log = logging.getLogger("keypoint_zoo")
 

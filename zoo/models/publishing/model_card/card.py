@@ -30,9 +30,8 @@ from zoo.models.publishing.model_card.description import (
     render_training,
     single_line,
 )
-from zoo.package.backbones import get_references
 from zoo.package.card_edits import FOLDER_COMMENT, NOTES_BEGIN, NOTES_END
-from zoo.package.schema import check_evaluation, check_license
+from zoo.package.schema import check_evaluation, check_license, get_references
 
 CREDIT_KEYS = ("paper", "data_licence")
 INTEGRITY_SECTION = """\
@@ -313,47 +312,39 @@ def _find_own_components(config: Mapping[str, Any]) -> list[str]:
 def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
     """Return the commands and the advice on crops; '' for a model of whole frames."""
     name, pipeline = shlex.quote(single_line(reference)), config["architecture"]["type"]
+    predict = "predict {} clip.mp4 --out results"
+
+    def advise(text: str, commands: Sequence[str], subject: str = "") -> str:
+        lines = "".join(f"keypoint-zoo {command.format(name)}\n" for command in commands)
+        crops = (
+            f"`model.predict` and an exported file take only square crops around {subject}. In "
+            "Python, use `zoo.predict`:\n\n"
+        )
+        return f"This model {text}:\n\n```bash\n{lines}```\n\n{crops if subject else ''}"
+
     if pipeline == "pipelines/student":
-        return (
-            "This model finds the subject that it was taught in whole frames, and gives its points "
-            "and its mask. It needs no other network, and says where it does not see that "
-            f"subject:\n\n```bash\nkeypoint-zoo predict {name} "
-            "clip.mp4 --out results\n```\n\n"
-            "`model.predict` and an exported file take only square crops around the subject. In "
-            "Python, use `zoo.predict`:\n\n"
+        text = (
+            "finds the subject that it was taught in whole frames, and gives its points and its "
+            "mask. It needs no other network, and says where it does not see that subject"
         )
+        return advise(text, [predict], "the subject")
     if pipeline == "pipelines/pose_forecast":
-        return (
-            "This model finds the main person in whole frames, and continues their clip:\n\n"
-            f"```bash\nkeypoint-zoo forecast {name} clip.mp4 "
-            "--out next.mp4\n```\n\n"
-        )
+        text = "finds the main person in whole frames, and continues their clip"
+        return advise(text, ["forecast {} clip.mp4 --out next.mp4"])
     if pipeline == "pipelines/articulated":
-        return (
-            "This model draws the person of a photograph in the poses of a clip. It also tracks "
-            "the joints of people:\n\n"
-            f"```bash\nkeypoint-zoo animate {name} photo.jpg clip.mp4 --out moved.mp4\n"
-            f"keypoint-zoo predict {name} clip.mp4 --out results\n```\n\n"
-            "`model.predict` and an exported file take only square crops around one person. In "
-            "Python, use `zoo.predict`:\n\n"
-        )
+        text = "draws the person of a photograph in the poses of a clip. It also tracks the joints"
+        animate = "animate {} photo.jpg clip.mp4 --out moved.mp4"
+        return advise(f"{text} of people", [animate, predict], "one person")
     if has_detector(config):
-        return (
-            "This model finds its subjects in whole frames, and tracks them in a video:\n\n"
-            f"```bash\nkeypoint-zoo predict {name} clip.mp4 "
-            "--out results\n```\n\n"
-            "`model.predict` and an exported file take only square crops around one subject. In "
-            "Python, use `zoo.predict`:\n\n"
-        )
+        text = "finds its subjects in whole frames, and tracks them in a video"
+        return advise(text, [predict], "one subject")
     if (crop_scale := get_crop_scale(config)) is None:
         return ""
     networks = FINDER_DOWNLOADS.get(str(config["preprocess"].get("finder", {}).get("type")))
     downloads = f"To find the subject, it downloads {networks} once. " if networks else ""
-    return (
-        "This model was trained on square crops around the subject, "
-        f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
-        "whole frames, `predict` follows the subject and crops by itself:\n\n"
-        f"```bash\nkeypoint-zoo predict {name} clip.mp4 "
-        "--out results\n```\n\n"
-        f"{downloads}Its own methods must be given such crops:\n\n"
+    text = (
+        f"was trained on square crops around the subject, {format_number(crop_scale)} times as "
+        "wide as the subject is long. On a recording of whole frames, `predict` follows the "
+        "subject and crops by itself"
     )
+    return f"{advise(text, [predict])}{downloads}Its own methods must be given such crops:\n\n"

@@ -13,8 +13,7 @@ from typing import Any
 from zoo.catalog.overview import TASK_VERBS
 from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
-from zoo.package.backbones import BackboneReference, get_references
-from zoo.package.schema import describe_input
+from zoo.package.schema import BackboneReference, describe_input, get_references
 
 STUDENT = "pipelines/student"
 STUDENT_LIMIT = (
