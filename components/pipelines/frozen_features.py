@@ -16,7 +16,6 @@ from torch.nn import functional as F
 from components.data.pseudo_labels import NUM_TEACHER_VIEWS, label_views
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Outputs, need
-from registry.data.feature_cache import active_feature_cache
 from registry.data.loader import collate, evenly_spaced, sample_fixed, select_extra, to_batch
 from registry.errors import ConfigError
 from registry.protocols import Bottleneck, Encoder, Pipeline, Transform, Warp
@@ -119,13 +118,8 @@ class FrozenFeatures(Detector):
         per_image = math.ceil(self.num_views / max(num_labelled, 1))
         keys: list[tuple[int, int | None]] = [*product(range(num_labelled), range(per_image))]
         num_others = len(dataset) - num_labelled
-        limit, copies = (
-            (None, 1) if self.teacher is None else (self.num_unlabelled, NUM_TEACHER_VIEWS)
-        )
-        others = [(num_labelled + index, None) for index in evenly_spaced(num_others, limit)]
-        count, keys = len(keys) + copies * len(others), [*keys, *others]
-        if (feature_cache := active_feature_cache()) is not None:
-            feature_cache.count_images = lambda: count  # for the size that it announces
+        limit = None if self.teacher is None else self.num_unlabelled
+        keys += [(num_labelled + index, None) for index in evenly_spaced(num_others, limit)]
         # Runs that start together take different orders, so that they share the backbone's work.
         order = np.random.default_rng().permutation(len(keys))
         views = {

@@ -97,6 +97,7 @@ class Model(nn.Module):
         keypoints: dict[str, Any],
         preprocess: Preprocess | None,
         package: Package | None = None,
+        ood_detector: OodDetector | None = None,
     ) -> Model:
         """Turn a pipeline into a model, in place, with these attributes, and return it."""
         # A wrapper module would change the state-dict keys and hide the pipeline's methods, so the
@@ -108,6 +109,7 @@ class Model(nn.Module):
         model.keypoints = keypoints
         model.preprocess = preprocess
         model.package = package
+        model.ood_detector = ood_detector
         return model
 
     def forward(self, batch: Tensor | Batch | None = None, *args: Any, **kwargs: Any) -> Any:
