@@ -13,6 +13,7 @@ from components.data.formats.frame_names import FrameNames
 from components.data.formats.result_formats import FORMATS, write_result
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch
+from registry.io.folders import sha256
 from tests.support.tiny.tracks import make_tracks
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks, to_labels
@@ -183,8 +184,9 @@ def test_nwb_has_a_file_per_animal_with_its_timestamps_and_video(tmp_path):
     times = np.cumsum([0] + [0.05] * 5 + [0.1] * 6)
     video = str(tmp_path / "clip.mp4")
     tracks = replace(make_tracks(2), times=times, sizes=np.tile((64, 48), (12, 1)), source=video)
-    (tmp_path / "clip_landmarks_individual3.nwb").write_bytes(b"of an earlier run")
-    _, *files = OutputFolder(tmp_path, []).write("clip", tracks, ["nwb"])
+    (outdated := tmp_path / "clip_landmarks_individual3.nwb").write_bytes(b"of an earlier run")
+    earlier = {outdated.name: sha256(outdated)}
+    _, *files = OutputFolder(tmp_path, []).write("clip", tracks, ["nwb"], earlier=earlier)
     assert [file.name for file in files] == ["clip_landmarks.nwb", "clip_landmarks_individual2.nwb"]
     assert set(tmp_path.glob("*.nwb")) == set(files)
     for index, file in enumerate(files):
