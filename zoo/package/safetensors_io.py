@@ -21,7 +21,7 @@ def read_header(data: bytes, where: str) -> tuple[dict[str, list[int]], dict[str
     from safetensors import SafetensorError, deserialize
 
     try:
-        shapes = {key: tensor["shape"] for key, tensor in deserialize(data)}
+        shapes = {key: tensor["shape"] for key, tensor in deserialize(data)}  # type: ignore[no-untyped-call]
     except SafetensorError as error:
         raise IntegrityError(
             f"{where}: not a safetensors file ({error!s:.200}); pickled weights are never loaded."
