@@ -119,8 +119,7 @@ class FrozenFeatures(Detector):
         keys: list[tuple[int, int | None]] = [*product(range(num_labelled), range(per_image))]
         num_others = len(dataset) - num_labelled
         limit = None if self.teacher is None else self.num_unlabelled
-        others = [(num_labelled + index, None) for index in evenly_spaced(num_others, limit)]
-        keys += others
+        keys += [(num_labelled + index, None) for index in evenly_spaced(num_others, limit)]
         # Runs that start together take different orders, so that they share the backbone's work.
         order = np.random.default_rng().permutation(len(keys))
         views = {

@@ -170,7 +170,10 @@ def fetch(repo_id: str, *, weights: bool = True, **access) -> tuple[Path, str]:
     from zoo.catalog import model_refs
     from zoo.hub import download
 
-    return download.download_snapshot(repo_id, model_refs.Access(**access), weights=weights)
+    package, commit = download.download_package(
+        repo_id, model_refs.Access(**access), weights=weights
+    )
+    return package.root, commit
 
 
 def locate(ref: str, *, weights: bool = True, **access):
@@ -206,9 +209,9 @@ def load(name: str, **access) -> dict[str, str]:
 
 
 def set_timeout(seconds: float) -> None:
-    from zoo.hub import lookup
+    from zoo.hub import client
 
-    lookup.TIMEOUT_S = seconds
+    client.TIMEOUT_S = seconds
 
 
 def short_sleep(seconds: float) -> None:

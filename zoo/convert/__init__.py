@@ -21,10 +21,11 @@ from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.catalog.missing_weights import describe_manual_download, describe_terms
+from zoo.catalog.overview import describe_manual_download, describe_terms
 from zoo.errors import DownloadError
-from zoo.models.installed import installer, store
-from zoo.models.installed.matching import CONVERTED_PREFIX, NOTHING_INSTALLED
+from zoo.models import installed
+from zoo.models.installed import CONVERTED_PREFIX, NOTHING_INSTALLED
+from zoo.models.pull import UNKNOWN_LICENSE, install_package
 from zoo.package.reader import open_package
 from zoo.package.schema import check_license
 from zoo.package.writer import check_destination
@@ -83,7 +84,7 @@ def convert(
     if source not in SOURCES:
         raise ConfigError(f"there is no converter '{source}'.{did_you_mean(source, SOURCES)}")
     check_license(license, bool(options.get("license_text")) or source == VGG, source)
-    from zoo.convert.locations import is_remote, local_checkpoint
+    from zoo.convert.download import is_remote, local_checkpoint
 
     out = Path(out)
     overwrite = options.get("overwrite", False)
@@ -124,23 +125,21 @@ def install_official(entry: Entry) -> Path:
         OSError: the folder of installed weights cannot be written.
     """
     assert entry.converter is not None
-    check_destination(store.package_folder(entry.name), overwrite=True)
+    check_destination(installed.package_folder(entry.name), overwrite=True)
     url = entry.checkpoint["url"]
     terms = describe_terms(entry)
     write_line(terms)
-    if digest := entry.checkpoint.get("sha256"):
-        location = f"{url}#sha256={digest}"
-    else:
-        location = url
+    digest = entry.checkpoint.get("sha256")
+    if not digest:
         write_line("No digest of this file is known, so it is checked only for its form.")
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary, entry.name)
         try:
             convert(
                 entry.converter,
-                location,
+                f"{url}#sha256={digest}" if digest else url,
                 folder,
-                license=installer.UNKNOWN_LICENSE,
+                license=UNKNOWN_LICENSE,
                 config=entry.name,
                 notes=terms,
             )
@@ -148,7 +147,7 @@ def install_official(entry: Entry) -> Path:
             other_way = describe_manual_download(entry)
             message = f"{error} {NOTHING_INSTALLED} There is another way. {other_way}"
             raise DownloadError(message) from error
-        return installer.install(open_package(folder), entry.name, f"checkpoint {url}")
+        return install_package(open_package(folder), entry.name, f"checkpoint {url}")
 
 
 def load(source: str, file: str | Path) -> dict[str, Tensor]:
@@ -157,8 +156,12 @@ def load(source: str, file: str | Path) -> dict[str, Tensor]:
     Raises:
         ConfigError: the file cannot be read, or belongs to another model.
     """
-    state: dict[str, Tensor] = _import_converter(source).load(file)
-    return state
+    from zoo.convert.torch_checkpoint import read_state_dicts
+
+    converter = _import_converter(source)
+    if hasattr(converter, "load"):  # its file does not simply hold a state dict for each network
+        return dict(converter.load(file))
+    return dict(converter.convert(read_state_dicts(file, converter.NETWORKS)))
 
 
 def _import_converter(source: str) -> Any:

@@ -8,27 +8,38 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import huggingface_hub as hf
 from huggingface_hub import constants
+from huggingface_hub import utils as hf_utils
 
-from registry.io.hub_retries import with_retries
+from registry.io.hub_retries import with_reconnects, with_retries
+from registry.runtime import shell
 from zoo import errors
-from zoo.errors import HubUnreachableError, IntegrityError, PublishConflictError, ZooError
-from zoo.hub import cache
+from zoo.catalog.entry import Entry
+from zoo.errors import (
+    AccessError,
+    HubUnreachableError,
+    IntegrityError,
+    PublishConflictError,
+    ZooError,
+)
+from zoo.hub import cache, client
 from zoo.hub.client import (
+    check_commit,
+    get_repo_info,
     has_content,
     is_package_file,
     list_tree,
     progress_bars,
     translate_hub_errors,
 )
-from zoo.hub.lookup import check_commit, get_repo_info, read_remote_file
+from zoo.package import schema
 from zoo.package.card_edits import keep_custom_keys, keep_notes, read_front_matter, with_repo_id
 from zoo.package.reader import (
     Package,
@@ -43,6 +54,7 @@ from zoo.package.strict_json import canonical_json
 RATE_LIMIT_STATUSES = (429,)  # the only status after which a commit or a tag was certainly not made
 CARD = "README.md"
 MANIFEST = "manifest.json"
+Status = Literal["published", "would be published", "unchanged", "skipped", "refused"]
 
 
 class RepositoryTakenError(PublishConflictError):
@@ -99,9 +111,11 @@ def push(
         raise errors.PublishRefusedError("a pull request cannot have a tag. Leave out one of them.")
     package = open_package(source)
     check_publishable(package)
-    content = _address_card(_read_files(package), repo_id)
+    content = _read_files(package)
+    card = with_repo_id(content[CARD].decode("utf-8", "surrogateescape"), repo_id)
+    content = _with_card(content, card.encode("utf-8", "surrogateescape"))
     repo_url = f"{constants.ENDPOINT}/{repo_id}"
-    new_prefix = "New "
+    is_private, new_prefix = private is None or bool(private), "New "
     try:
         head = _get_head(repo_id, branch, token)
     except HubUnreachableError as error:
@@ -111,10 +125,8 @@ def push(
         new_prefix = ""
         if announce is not None:
             announce(f"{error} So it is unknown whether {repo_url} exists, and what it contains.")
-    _check_visibility(head, private)
-    if not replace:
-        _check_same_weights(head, content)
-    content, card_notes = _merge_remote_card(content, repo_id, head.commit, head.tree, token)
+    _check_target(head, is_private, replace, content)
+    content, card_notes = _merge_remote_card(content, head)
     files, deleted = _diff_files(content, head)
     tagged_commit = _get_tagged_commit(repo_id, tag, token) if tag and head.commit else None
     if tagged_commit and (files or deleted or tagged_commit != head.commit):
@@ -122,7 +134,6 @@ def push(
             f"Tag '{tag}' of {repo_id} already exists, at {tagged_commit[:8]}. Nothing was "
             "published. Choose another tag."
         )
-    is_private = _is_private(private)
     visibility = "private" if is_private else "public"
     if announce is not None:
         announce(
@@ -146,9 +157,7 @@ def push(
         head = _get_head(repo_id, branch, token)
         if not head.commit:
             raise HubUnreachableError(f"{repo_url} was created but is not visible yet. Push again.")
-        _check_visibility(head, is_private)  # somebody else may just have created it
-        if not replace:
-            _check_same_weights(head, content)
+        _check_target(head, is_private, replace, content)  # somebody may just have created it
         files, deleted = _diff_files(content, head)
     commit, url = head.commit, f"{repo_url}/commit/{head.commit}"
     if files or deleted:
@@ -208,26 +217,20 @@ def _get_head(repo_id: str, branch: str | None, token: str | None) -> _BranchHea
     return _BranchHead(repo_id, branch, token, commit, private, new_branch, tree)
 
 
-def _check_visibility(head: _BranchHead, private: bool | None) -> None:
-    """Refuse a public repository unless one was asked for, and a private one if it was."""
-    if head.commit and head.private != _is_private(private):
+def _check_target(
+    head: _BranchHead, private: bool, replace: bool, content: Mapping[str, bytes]
+) -> None:
+    """Refuse another visibility, and without ``replace`` all but a package with these weights."""
+    if head.commit and head.private != private:
         visibility, verb = ("private", "leave out") if head.private else ("public", "give")
         raise errors.PublishRefusedError(
             f"{head.repo_id} exists and is {visibility}, which publishing does not change. Nothing "
             f"was sent. Change it at {constants.ENDPOINT}/{head.repo_id}/settings, or {verb} "
             "--public (private=False in Python)."
         )
-
-
-def _is_private(private: bool | None) -> bool:
-    return private is None or bool(private)
-
-
-def _check_same_weights(head: _BranchHead, content: Mapping[str, bytes]) -> None:
-    """Refuse a repository that holds anything but a package with these weights."""
     weights = head.tree.get(cache.WEIGHTS_FILE)
     is_empty = head.tree.keys() <= {".gitattributes"}  # which the Hub puts in a new repository
-    if not is_empty and not (weights and has_content(weights, content[cache.WEIGHTS_FILE])):
+    if not (replace or is_empty or (weights and has_content(weights, content[cache.WEIGHTS_FILE]))):
         raise RepositoryTakenError(
             f"{head.repo_id} holds other {'weights' if weights else 'files'}, at "
             f"{head.commit[:8]}; they were not replaced."
@@ -304,12 +307,6 @@ def _create_commit(
     ) from cause
 
 
-def _address_card(content: Mapping[str, bytes], repo_id: str) -> dict[str, bytes]:
-    """Return the files of a package, with a card whose examples load it from this repository."""
-    card = with_repo_id(content[CARD].decode("utf-8", "surrogateescape"), repo_id)
-    return _with_card(content, card.encode("utf-8", "surrogateescape"))
-
-
 def _with_card(content: Mapping[str, bytes], card: bytes) -> dict[str, bytes]:
     if card == content[CARD]:
         return dict(content)
@@ -318,23 +315,14 @@ def _with_card(content: Mapping[str, bytes], card: bytes) -> dict[str, bytes]:
 
 
 def _merge_remote_card(
-    content: Mapping[str, bytes],
-    repo_id: str,
-    commit: str,
-    tree: Mapping[str, Any],
-    token: str | None,
+    content: Mapping[str, bytes], head: _BranchHead
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files to publish, and lines that say what becomes of the Hub's card.
-
-    Args:
-        content: the files of the package, by path.
-        repo_id, commit: what it is pushed onto.
-        tree: the client's file info for each path of that commit.
-        token: instead of the stored one.
 
     Raises:
         PublishRefusedError: the Hub's card cannot be parsed, so its terms might be lost.
     """
+    repo_id, commit, tree, token = head.repo_id, head.commit, head.tree, head.token
     if CARD not in tree or has_content(tree[CARD], content[CARD]):
         return dict(content), []
     remote = read_remote_file(repo_id, commit, CARD, token)
@@ -361,3 +349,95 @@ def _merge_remote_card(
                 f"stays in commit {commit[:8]}."
             )
     return files, lines
+
+
+def read_remote_file(repo_id: str, commit: str, path: str, token: str | None = None) -> bytes:
+    """Return a small file of a commit, without writing to the cache."""
+    utils: Any = hf_utils  # Any: it does not declare its exports
+    url = hf.hf_hub_url(repo_id, path, revision=commit)
+    headers = utils.build_hf_headers(token=token)
+
+    def read() -> bytes:
+        response = utils.get_session().get(
+            url, headers=headers, timeout=client.TIMEOUT_S, follow_redirects=True
+        )
+        utils.hf_raise_for_status(response)
+        return bytes(response.content)
+
+    with translate_hub_errors(repo_id, commit, token):
+        return with_reconnects(read)
+
+
+def complete_repo_id(name: str, token: str | None) -> str:
+    """Return ``owner/name``, also for ``hf:owner/name`` and for a name in the user's account."""
+    name = name.removeprefix("hf:")
+    if not schema.is_repo_id(f"owner/{name}"):
+        return name
+    with translate_hub_errors(name, None, token):
+        return f"{hf.whoami(token)['name']}/{name}"
+
+
+@dataclass(frozen=True, slots=True)
+class EntryPushResult:
+    """What :func:`push_entries` did, or would do, with one entry."""
+
+    name: str
+    repo_id: str
+    status: Status
+    reason: str = ""  # why it was skipped or refused
+    commit: str = ""  # that holds the package, if one does
+    visibility: str = ""  # private or public; empty if it was skipped or refused
+
+
+def push_entries(
+    entries: Iterable[Entry], owner: str, *, dry_run: bool = False, **options: Any
+) -> list[EntryPushResult]:
+    """Publish the entries whose weights are in a local folder, one commit each.
+
+    The Hub is the only record of progress: a package that is already there is not sent again, so
+    an interrupted call can be repeated. Weights of unknown licence are skipped. An entry that is
+    damaged, or whose repository holds other weights, is refused and does not stop the others.
+
+    Args:
+        entries: rows of an index; those without a folder are left out.
+        owner: the Hub user or organisation.
+        dry_run: only find out what would be published.
+        **options: ``private``, ``tag``, ``message``, ``token`` and ``announce`` of ``zoo.push``.
+
+    Raises:
+        UnknownEntryError: the owner or the tag cannot have such a name.
+        AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
+    """
+    cache.check_names(f"{owner}/NAME", options.get("tag"))
+    folders = [(entry, entry.folder) for entry in entries if entry.folder is not None]
+    results: list[EntryPushResult] = []
+    for entry, folder in folders:
+        try:
+            results.append(_push_entry(entry, folder, f"{owner}/{entry.name}", dry_run, options))
+        except (AccessError, HubUnreachableError) as error:  # the rest would fail too
+            raise type(error)(
+                f"Stopped at {entry.name}, entry {len(results) + 1} of {len(folders)}: {error} "
+                "Repeat the command to continue; what is published is not sent again."
+            ) from error.__cause__
+    return results
+
+
+def _push_entry(
+    entry: Entry, folder: Path, repo_id: str, dry_run: bool, options: dict[str, Any]
+) -> EntryPushResult:
+    if entry.license == "unknown":  # the mark of weights that were installed without a licence
+        return EntryPushResult(entry.name, repo_id, "skipped", "its licence is unknown")
+    try:
+        result = push(folder, repo_id, replace=False, dry_run=dry_run, **options)
+    except (AccessError, HubUnreachableError):
+        raise
+    except ZooError as error:
+        reason = str(error)
+        if isinstance(error, RepositoryTakenError):
+            flags = ["--public"] if options.get("private") is False else []
+            command = shell.join(["keypoint-zoo", "push", str(folder), repo_id, *flags])
+            reason += f" To replace them: {command}"
+        return EntryPushResult(entry.name, repo_id, "refused", reason)
+    status: Status = "would be published" if dry_run else "published"
+    status = status if result.changed else "unchanged"
+    return EntryPushResult(entry.name, repo_id, status, "", result.commit, result.visibility)

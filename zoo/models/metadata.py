@@ -9,6 +9,7 @@ from typing import Any
 
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments
+from registry.config.edits import walk
 from registry.config.init_from import split_reference
 from registry.config.input_size import get_image_size
 from registry.config.prior_skeleton import FROM_PRIOR
@@ -19,10 +20,9 @@ from registry.plugins import find_plugin
 from registry.protocols import Pipeline
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import get_arguments
-from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
-from zoo.package.schema import COORDINATES, PREPROCESS
+from zoo.package.schema import COORDINATES, PREPROCESS, get_references
 
 BACKBONE_KEYS = ("name", "license", "hub_id", "file")
 
@@ -171,12 +171,8 @@ def find_plugins(model: Any) -> list[dict[str, str]]:
 
 def find_types(node: Any) -> list[str]:
     """Return every ``type`` in an architecture, outer ones first."""
-    if isinstance(node, Mapping):
-        outer = [node["type"]] if "type" in node else []
-        return outer + [name for value in node.values() for name in find_types(value)]
-    if isinstance(node, (list, tuple)):
-        return [name for value in node for name in find_types(value)]
-    return []
+    nodes = (each for _, each in walk([node]) if isinstance(each, Mapping))
+    return [each["type"] for each in nodes if "type" in each]
 
 
 def describe_model(
