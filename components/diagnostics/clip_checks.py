@@ -6,11 +6,15 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any
+
+import cv2
+import numpy as np
 
 from components.data.sources.label_matching import strip_suffixes
 from components.data.store.reader import FrameStore
-from components.data.tracking.motion.cuts import are_photographs, sample_cuts
+from components.data.tracking.motion.cuts import are_photographs, is_cut, sample_cuts
 from components.diagnostics.data_summary import (
     READ_ERRORS,
     list_some,
@@ -26,8 +30,9 @@ from registry.roles import DATASETS
 
 MAX_STRETCH_RATIO = 1.2  # between the aspect ratios of images that count as alike
 MAX_NAMED_CLIPS, MAX_NAMES = 200, 500  # clips whose frames' names are compared, and names of each
-MAX_SEARCHED_CLIPS = 6  # whose frames are compared
+MAX_SEARCHED_CLIPS, NUM_STRETCHES = 6, 6  # clips that are searched for cuts, and parts of each
 MIN_SEARCHED_SIDE = 64  # pixels; smaller frames have too little detail to tell a cut from a pan
+MIN_CUT_CHANGE = 2.0  # relative to the change just before or after; sparse frames all change much
 MIN_PHOTOGRAPHS = 13  # fewer may be the sparse frames of one recording
 SPLIT_ADVICE = (
     "Frames of different scenes are then paired as those of one clip. Give each recording a "
@@ -51,7 +56,7 @@ def check_clips(dataset: Any) -> Iterator[Finding]:
         return
     problem = _find_series(frames)
     with suppress(*READ_ERRORS):
-        problem = problem or _find_photographs(frames, list_used_clips(dataset))
+        problem = problem or _find_cuts(frames, list_used_clips(dataset))
     if problem:
         yield problem
 
@@ -98,8 +103,8 @@ def _has_time(pattern: str) -> bool:
     return bool(re.search(r"\d\d[-:.]\d\d[-:._]\*|\d\.\*", pattern))
 
 
-def _find_photographs(frames: Any, clips: list[tuple[str, range]]) -> Finding | None:
-    """Describe one of the longest clips whose frames have nothing to do with each other."""
+def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> Finding | None:
+    """Describe a cut in one of the longest clips."""
     if min(as_pair(frames.image_size)) < MIN_SEARCHED_SIDE:
         return None
     for name, indices in sorted(clips, key=lambda clip: -len(clip[1]))[:MAX_SEARCHED_CLIPS]:
@@ -108,4 +113,35 @@ def _find_photographs(frames: Any, clips: list[tuple[str, range]]) -> Finding | 
                 "the frames of the clip '{name}' look like unrelated photographs. " + SPLIT_ADVICE
             )
             return Finding("photographs", message, name=name)
+        ends = np.linspace(indices.start, indices.stop - 1, NUM_STRETCHES + 1, dtype=int)
+        for first, last in pairwise(np.unique(ends).tolist() if indices else ()):
+            cut = _bisect_cut(frames, first, last)
+            if cut is not None and _is_sudden(frames, cut, indices):
+                message = "the clip '{name}' has a cut before its frame {frame}. " + SPLIT_ADVICE
+                return Finding("cut_in_clip", message, name=name, frame=cut - indices.start)
     return None
+
+
+def _bisect_cut(frames: Any, first: int, last: int) -> int | None:
+    """Return a frame after ``first``, and up to ``last``, that begins a new shot."""
+    if not is_cut(frames.image(first), frames.image(last)):
+        return None
+    while last - first > 1:
+        middle = (first + last) // 2
+        if is_cut(frames.image(first), frames.image(middle)):
+            last = middle
+        elif is_cut(frames.image(middle), frames.image(last)):
+            first = middle
+        else:  # the scene changes gradually
+            return None
+    return last
+
+
+def _is_sudden(frames: Any, cut: int, clip: range) -> bool:
+    """Return whether the image changes far more at a cut than just before or after it."""
+    changes = {
+        index: cv2.norm(frames.image(index - 1), frames.image(index), cv2.NORM_L1)
+        for index in (cut - 1, cut, cut + 1)
+        if index in clip[1:]
+    }
+    return bool(changes[cut] > MIN_CUT_CHANGE * min(changes.values()))

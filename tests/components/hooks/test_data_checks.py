@@ -80,6 +80,7 @@ def test_poses_from_anywhere_come_into_crops_that_follow_the_subject():
         assert "warning" not in said
     assert "unpaired_frames" in check(prior=poses_of(xy, (256, 128), reframe=False))[1]
     assert not check(prior=poses_of(POSES))[1]  # these are cropped already
+    assert "smaller than a typical pose" in check(prior=poses_of(2 * POSES, (256, 128)))[1]
 
 
 def test_poses_stay_as_a_regressor_has_learned_them():
@@ -102,6 +103,7 @@ def test_a_static_crop_is_also_that_of_poses_from_the_same_camera():
     [
         (POSES, (32, 32), "outside the image"),
         (POSES, (192, 192), "top left corner"),
+        (POSES + 128, (192, 192), "beside the subjects"),
         (np.add(POSES, (32, 0)), WIDE, "0.5 times as broad"),
         (63 - POSES, SIZE, "y_up=True"),
         (POSES[..., ::-1], SIZE, "x and y are exchanged"),
@@ -112,6 +114,11 @@ def test_a_static_crop_is_also_that_of_poses_from_the_same_camera():
 def test_poses_that_do_not_suit_get_a_warning(xy, size, warning):
     write_clip("clips")
     assert warning in check(prior=poses_of(xy, size))[1]
+
+
+def test_poses_that_dwarf_the_subject_get_a_warning():
+    write_clip("clips", box=(28, 28, 6), step=1)
+    assert "times as large" in check(prior=poses_of(POSES))[1]
 
 
 @pytest.mark.parametrize("train", [PAIRS, CLIPS, CLIPS | {"frame_dataset": FIRST}])
@@ -144,11 +151,14 @@ def test_clips_of_different_shapes_get_a_warning_unless_they_are_padded(train):
     assert not check(FRAMES | {"fit": "pad"})[1]
 
 
-def test_two_recordings_in_one_folder_get_a_warning_if_frames_are_paired():
+@pytest.mark.parametrize(
+    ("name", "scene", "warning"), [("b_{}", 0, "several series"), ("a_1{}", 1, "its frame 10")]
+)
+def test_two_recordings_in_one_folder_get_a_warning_if_frames_are_paired(name, scene, warning):
     write_clip("clips", 10, box=(9, 9, 8), name="a_{}")
-    write_clip("clips", 7, box=(9, 9, 8), name="b_{}")
-    assert "several series" in check()[1]
-    assert "several series" in check(CLIPS)[1]
+    write_clip("clips", 7, box=(9, 9, 8), name=name, scene=scene)
+    assert warning in check()[1]
+    assert warning in check(CLIPS)[1]
     assert not check(FRAMES | {"pair": "same"})[1]
 
 
@@ -162,6 +172,14 @@ def test_sparse_frames_are_no_cut_but_photographs_are_no_clip():
         noise = np.random.default_rng(t).integers(0, 256, (16, 16), np.uint8)
         cv2.imwrite(f"clips/{t:02d}.png", cv2.resize(noise, (192, 192)))
     assert "unrelated photographs" in check(FRAMES | {"image_size": 192})[1]
+
+
+@pytest.mark.parametrize(("shift", "side"), [(13, "right"), (-15, "left")])
+def test_poses_that_still_overlap_the_subject_are_beside_it(shift, side):
+    write_clip("clips", 5, box=(18, 16, 8), step=5)
+    xy = POSES + np.repeat([[-8, 0], [0, 0], [8, 0]], (2, 16, 2), axis=0)[:, None]
+    assert not check(prior=poses_of(xy))[1]
+    assert f"to the {side} of" in check(prior=poses_of(np.add(xy, (shift, 0))))[1]
 
 
 def test_an_animal_with_wrists_need_not_be_upright():
