@@ -295,9 +295,8 @@ class Predictor:
             if search is None:
                 whole = WholeFrames(self.preprocess, self.batch_size)
                 return Chain(whole, pose, flow_interval=interval)
-            one = TopDown(
-                with_defaults(MiddleSquare(), InstanceDetector), self.preprocess.image_size
-            )
+            middle: Any = with_defaults(MiddleSquare(), InstanceDetector)
+            one = TopDown(middle, self.preprocess.image_size)
             return SearchChain(
                 one, pose, search=search, is_ordered=is_video, flow_interval=interval
             )

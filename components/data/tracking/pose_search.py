@@ -26,6 +26,7 @@ MAX_RATING_GAIN = 0.1  # by a better square; a pose that lacks more does not lea
 MAX_MISSES = 3  # squares of one round that show nobody
 MIN_SIDE = 16  # pixels
 MIN_POINT_SCORE = 0.15  # of a point that a square must hold
+MIN_MARGIN, WIDENING = 0.1, 0.25  # in sides: between a pose and its square, and what is else added
 SAME_POSE_DISTANCE = 0.1  # the median distance between the points of two poses, in sides
 NEAR_POINT_DISTANCE = 0.15  # in sides; a square whose centre is so near two points is on that body
 
@@ -113,6 +114,7 @@ class PoseSearch(ABC):
             count: how many subjects are expected, and kept; None keeps all that turn up.
             near: where a single subject was a moment ago. If it still is, nothing else is tried.
         """
+        size = np.array(image.shape[1::-1])
         if near is not None:
             again = self._look_closely(look, Proposal(near, self.min_rating, True))
             if again.rating >= self.min_rating:
@@ -127,10 +129,9 @@ class PoseSearch(ABC):
                     continue
                 sighting = self._look_closely(look, proposal)
                 if sighting.rating >= proposal.min_rating:
-                    _add_or_improve(found, sighting)
+                    _add_or_improve(found, self._widen(look, sighting, proposal, size))
                 else:
                     num_misses += 1
-        size = np.array(image.shape[1::-1])
         return sorted(found, key=lambda each: -_measure_prominence(each, size))[:count]
 
     @abstractmethod
@@ -157,6 +158,20 @@ class PoseSearch(ABC):
             seen.append(Sighting(fitting, look(fitting)))
         # Of clear poses, the last has the best square.
         return max(reversed(seen), key=lambda each: min(each.rating, CLEAR_RATING))
+
+    def _widen(self, look: Look, seen: Sighting, proposal: Proposal, size: Array) -> Sighting:
+        """Look beyond a detector's square, if that may have cut off points of a clear pose."""
+        (center, side), (low, high) = seen.square, seen.extent
+        if proposal.is_guess or seen.peaks[:, 0, 2].min() >= MIN_POINT_SCORE:
+            return seen
+        start, stop, margin = center - side / 2, center + side / 2, MIN_MARGIN * side
+        cuts_start = (start > 0) & (low < start + margin)
+        cuts_stop = (stop < size - 1) & (high > stop - margin)
+        if not (cuts_start | cuts_stop).any():
+            return seen
+        shift = WIDENING * side / 2 * (1.0 * cuts_stop - cuts_start)
+        wider = Square(center + shift, (1 + WIDENING) * side)
+        return max(seen, Sighting(wider, look(wider)), key=lambda each: each.peaks[:, 0, 2].mean())
 
 
 @dataclass(frozen=True, kw_only=True)

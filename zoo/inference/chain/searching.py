@@ -28,7 +28,8 @@ class MiddleSquare(nn.Module):
     ) -> list[Detections]:
         """Return the largest square in the middle of each frame."""
         sizes = (np.array([frame.shape[1::-1]]) for frame in frames)
-        return [Detections((size - 1) / 2, size.min(axis=1), np.ones(1)) for size in sizes]
+        score = np.ones(1, np.float32)
+        return [Detections((size - 1) / 2, size.min(axis=1), score) for size in sizes]
 
 
 @dataclass(frozen=True, kw_only=True)

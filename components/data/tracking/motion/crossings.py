@@ -223,7 +223,8 @@ def find_misnamed(
         runs: the keyframes that follow each other.
     """
     signs = torch.ones(len(leads))
-    usual = sum(differences[run].sum(dim=0) for run in runs if is_labelled[run].any())
+    labelled = (differences[run].sum(dim=0) for run in runs if is_labelled[run].any())
+    usual = sum(labelled, torch.zeros_like(differences[0]))
     for run in runs:
         if not is_labelled[run].any() and (differences[run] @ usual).sum() < 0:
             signs[run.start : run.stop] = -1
