@@ -264,8 +264,8 @@ def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(
 def test_more_than_three_are_counted(folder):
     rewrite(folder, lambda state: [state.pop(key) for key in sorted(state)[:10]])
     text = refuses_to_load(folder)
-    assert "10 missing (" in text
-    assert "; + 7 more)" in text
+    assert text.count("missing ") == 3
+    assert "and 7 more" in text
 
 
 def refuses_to_load(folder: Path) -> str:

@@ -15,7 +15,6 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.formats.frame_names import FrameNames
 from components.data.formats.labels import Labels
 from components.data.formats.regions import Regions, read_regions
 from components.data.media.frame import Frame
@@ -46,12 +45,21 @@ from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from registry.type_aliases import Array
 from registry.wording import format_count
+from zoo.inference.assembly import (
+    filter_tracks,
+    list_problems,
+    make_tracks,
+    predicted_sizes,
+    renumber_switch,
+    report_crossing,
+    report_cuts,
+)
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.counting import count_individuals
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.locators import Locator, TopDown, WholeFrames
 from zoo.inference.chain.loop import Chain
-from zoo.inference.chain.outside import clear_beyond, clear_cut_off, score_shown_keypoints
+from zoo.inference.chain.outside import clear_cut_off, score_shown_keypoints
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
 from zoo.inference.chain.resume_file import EstimateLog, read_precision
@@ -74,10 +82,9 @@ from zoo.inference.search import (
 )
 from zoo.inference.student import StudentChain, is_student, make_observer
 from zoo.inference.student_findings import add_findings
-from zoo.inference.timing import find_times, report_ignored
+from zoo.inference.timing import report_ignored
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
-from zoo.results.fingerprint import UNKNOWN_CONTENT, take_fingerprint
 from zoo.results.tracks import Tracks
 from zoo.results.zones import find_crossings
 
@@ -343,7 +350,7 @@ class Predictor:
                 self._layout.check_size(size, recording.path)
             tracks = replace(tracks, zones=self._layout.zones)
         if crossing := next(find_crossings(tracks), None):
-            problems += (_report_crossing(recording, *crossing),)
+            problems += (report_crossing(recording, *crossing),)
         return replace(prediction, tracks=tracks, problems=problems)
 
     def _run(
@@ -371,7 +378,9 @@ class Predictor:
             seen += [by_region.copy()] if is_student(self.model) else []
             tracked = self._track(searches, by_region, cuts, recording, is_video, proofread)
             points.append(tracked.points)
-        tracks = self._make_tracks(recording, name, recording.merge_clips(points))
+        tracks = make_tracks(
+            self.model, recording, name, recording.merge_clips(points), self.fps, self.min_score
+        )
         count = tracks.xy.shape[1]
         tracks = replace(
             tracks,
@@ -385,8 +394,8 @@ class Predictor:
             tracks, problems, needs_labels = add_findings(tracks, seen, recording, is_from_fit)
         else:
             problems, needs_labels = self._diagnose(searches, tracks, recording, is_video)
-        problems += _list_problems(recording, tracks)
-        tracks, distance = self._filter(tracks, recording, is_video)
+        problems += list_problems(recording, tracks)
+        tracks, distance = filter_tracks(tracks, recording, self.fps, self.smooth, self.fill_gaps)
         num_followed = sum(each.num_poses for each in tracked.followed)
         return Prediction(
             tracks,
@@ -451,9 +460,11 @@ class Predictor:
         """Turn the estimates of a clip, which it takes out of their list, into individuals."""
         length, thresholds = len(by_region[0].counts), self.model.predict_thresholds
         predicted = recording.predicted_frames(length)
-        _report_cuts(recording, cuts if predicted is None else predicted[list(cuts)].tolist())
+        report_cuts(recording, cuts if predicted is None else predicted[list(cuts)].tolist())
         given = self._identities.select(recording, length, proofread)
-        sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None
+        sizes = (
+            predicted_sizes(recording, length) if searches[0].chain.detection.is_top_down else None
+        )
         if (fps := self.fps or recording.stated_fps) and recording.part is not None:
             fps /= recording.part.step
         columns, followed, switches = list[Array](), [], list[tuple[int, PossibleIdSwitch]]()
@@ -471,7 +482,7 @@ class Predictor:
             first = sum(column.shape[1] for column in columns)
             # Doubts of different regions cannot be compared, so they keep their ranks.
             moments = identities.possible_switches
-            switches += enumerate(_renumber(each, predicted, first) for each in moments)
+            switches += enumerate(renumber_switch(each, predicted, first) for each in moments)
             individuals, count = identities.individuals, tracking.num_individuals
             options = thresholds, chain.pairs, cuts, chain.flow_interval > 1
             columns.append(decode(estimates, individuals, count, is_video, *options))
@@ -546,53 +557,6 @@ class Predictor:
         chains = [replace(chain, zoom_each=zoom_each, describes=describes) for chain in chains]
         return [Search(c, t, Diagnostics(c, recording)) for c, t in zip(chains, trackings)]
 
-    def _filter(
-        self, tracks: Tracks, recording: Recording, is_video: bool
-    ) -> tuple[Tracks, float | None]:
-        """Smooth the tracks and fill their gaps; also return how far smoothing moved the points."""
-        distance = None
-        if self.smooth > 1 and recording.may_be_photographs and self.fps is None:
-            reason = "images are smoothed only as a recording, with --fps."
-            report_ignored(recording.path, "--smooth", reason)
-        elif self.smooth > 1:
-            tracks, distance = tracks.smoothed(self.smooth)
-        if self.fill_gaps and not is_video:
-            reason = "gaps of images are filled only as a recording, with --fps."
-            report_ignored(recording.path, "--fill-gaps", reason)
-        elif self.fill_gaps:
-            tracks = tracks.fill_gaps(self.fill_gaps)
-        return tracks, distance
-
-    def _make_tracks(self, recording: Recording, name: str, points: Array) -> Tracks:
-        """Return the tracks of points (T, N, K, 3), of which it blanks the unwanted in place."""
-        if (regions := recording.regions) is not None:
-            for index, track in enumerate(points.swapaxes(0, 1)):
-                track[~regions.region_of(index).contains(track)] = np.nan
-        min_score = max(self.min_score, self.model.predict_thresholds.min_keypoint_score)
-        points[points[..., 2] < min_score, :2] = np.nan
-        num_frames = len(points)
-        if (sizes := recording.frame_sizes(num_frames)) is not None:
-            clear_beyond(points, sizes)
-        fps, times = find_times(recording, num_frames, self.fps)
-        # A recording without animals has the same columns as any other.
-        has_scores = "landmarks.score" in self.model.infers or np.isfinite(points[..., 2]).any()
-        return Tracks(
-            names=self.model.keypoints["names"],
-            edges=[(int(a), int(b)) for a, b in self.model.keypoints["edges"]],
-            frames=recording.image_names(name, num_frames) or FrameNames(name, num_frames),
-            xy=points[..., :2],
-            scores=points[..., 2] if has_scores else None,
-            source=recording.media(),
-            sizes=sizes,
-            fps=fps,
-            times=times,
-            calibrated=bool(self.model.calibrated),
-            regions=regions,
-            source_digest=take_fingerprint(
-                recording.media(), UNKNOWN_CONTENT if recording.is_replaced else None
-            ),
-        )
-
     def _sample_inputs(self, recording: Recording, count: int) -> list[Tensor]:
         """Return up to so many images (3, H, W) of a recording, cut as the model would get them."""
         detection: Locator = self.top_down or WholeFrames(self.preprocess, 1)
@@ -630,54 +594,3 @@ def _count_frames(recording: Recording) -> int | None:
     """Return the expected length of a recording, in which each region counts as a frame."""
     regions = None if recording.is_prepared else recording.regions
     return recording.expected_length * (len(regions.regions) if regions else 1) or None
-
-
-def _list_problems(recording: Recording, tracks: Tracks) -> list[str]:
-    """Return a few words on each doubt about the crops; these were written when they were found."""
-    problems = [f"the subject is uncertain: {doubt}" for doubt in recording.doubts]
-    if recording.is_replaced:
-        problems.append("the recording has changed since it was prepared")
-    if getattr(recording, "needs_subject", False) and np.isnan(tracks.xy).all():
-        message = (
-            "{name}: no subject was found, so it has no points. Point at one with --subject X,Y, "
-            "or give --no-crop if it fills the frames."
-        )
-        write_line(Finding("nothing_found", message, name=recording.path))
-        problems.append("no subject was found")
-    return problems
-
-
-def _report_cuts(recording: Recording, cuts: Sequence[int]) -> None:
-    if not cuts:
-        return
-    message = "{name}: a cut before frame {cuts[0]} ends every track."
-    if len(cuts) > 1:
-        message = "{name}: {count} cuts end every track, the first before frame {cuts[0]}."
-    values: dict[str, Any] = {"name": recording.path, "count": len(cuts), "cuts": list(cuts)}
-    write_line(Finding("tracks_cut", message, "info", **values))
-
-
-def _report_crossing(recording: Recording, left: str, entered: str, frame: int) -> str:
-    """Warn that an animal has changed regions, and return that in a few words."""
-    message = (
-        "{name}: an animal seems to go from the region '{left}' into '{entered}' before frame "
-        "{frame}. Each region is tracked by itself, so it is lost on their border, and its times "
-        "are too short. Make them zones, with `keypoint-zoo annotate RECORDING --regions FILE`."
-    )
-    values: dict[str, Any] = {"left": left, "entered": entered, "frame": frame}
-    write_line(Finding("regions_share_animal", message, name=recording.path, **values))
-    return f"the regions {left} and {entered} share an animal"
-
-
-def _sizes(recording: Recording, length: int) -> Array | None:
-    """Return width and height (length, 2) of the frames that were predicted; None if unknown."""
-    if (predicted := recording.predicted_frames(length)) is None:
-        return recording.frame_sizes(length)
-    sizes = recording.frame_sizes(int(predicted[-1]) + 1)
-    return None if sizes is None else sizes[predicted]
-
-
-def _renumber(moment: PossibleIdSwitch, predicted: Array | None, first: int) -> PossibleIdSwitch:
-    """Return a moment with its frame in the recording, and individuals counted from ``first``."""
-    frame = moment.frame if predicted is None else int(predicted[moment.frame])
-    return replace(moment, frame=frame, individuals=tuple(first + i for i in moment.individuals))

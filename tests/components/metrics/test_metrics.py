@@ -623,6 +623,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
     monkeypatch.setattr(validation, "build_split_metrics", lambda *a: ({"m": metric}, []))
     monkeypatch.setattr(validation, "score_predictors", lambda *a: {"trained": {"m": metric}})
     monkeypatch.setattr(validation, "make_predictor", lambda *a: None)
+    monkeypatch.setattr(validation, "drop_unscorable", lambda *a: [])
     records = [{"loss": 1.0}, {"iteration": 1, "val_m": 50.0}] if resumed else []
     kept, pipeline = [], torch.nn.Linear(1, 1)
     job = SimpleNamespace(
@@ -630,6 +631,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
         datasets=lambda name: (),
         work_dir=tmp_path,
         data=SimpleNamespace(val={}),
+        module=SimpleNamespace(pipeline=pipeline),
         evaluated=lambda: pipeline,
         progress=SimpleNamespace(records=records, record=lambda line: None, say=lambda text: None),
         save_weights=lambda done, name: kept.append(done),

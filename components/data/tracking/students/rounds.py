@@ -90,7 +90,7 @@ def _give_lessons(lessons: Lessons, observer: Observer, count: int, name: str) -
 
 
 @torch.inference_mode(False)  # the caller may only want to predict
-@torch.enable_grad()
+@torch.enable_grad()  # type: ignore[untyped-decorator]
 def _train(cfg: Mapping[str, Any], folder: Path) -> Observer:
     file = folder / "last.pth"
     if not file.is_file() or checkpoint.load(file)["iteration"] < cfg["train"]["iterations"]:

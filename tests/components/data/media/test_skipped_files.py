@@ -15,4 +15,4 @@ def test_each_unread_file_or_its_subfolder_is_named_once(tmp_path, monkeypatch, 
         file.touch()
     report_skipped(Path(), read)
     said = re.findall("'(.*?)'", capsys.readouterr().err)
-    assert sorted(map(Path, said)) == sorted(map(Path, [*named, "day2", "empty"]))
+    assert sorted(map(Path, said)) == sorted(map(Path, [*named, "day2"]))
