@@ -115,7 +115,8 @@ def distill(
         provenance.check_owner(out, "distill", "--out")
         raise ConfigError(f"'{out}' is the teacher's own folder. Give another --out.")
     clips = [] if is_prepared(data) else find_clips(data, skipped=[], left_out=LeftOut(OSError))
-    is_video = is_filmed(clips[0].files, model) if clips else has_masked_video(FrameStore(data))
+    is_video = any(is_filmed(clip.files, model) for clip in clips)
+    is_video = is_video if clips else has_masked_video(FrameStore(data))
     # A student suits one person, whereas the detector of animals also keeps several apart.
     wants_student = is_video and (subject is not None or noun_of(model) is PERSON)
     may_adapt = can_be_adapted(model) and not wants_student

@@ -62,7 +62,9 @@ def list_inputs(predictor: Predictor, sources: Sequence[Path | Recording]) -> li
         if is_set or not (isinstance(source, Path) and source.is_dir()):
             inputs.append(source)
         else:
-            inputs += _list_nested(source) if predictor.cropping else _list_videos(source)
+            cropping = predictor.cropping
+            is_flat = not cropping or (cropping.is_implied and any(map(is_image, source.iterdir())))
+            inputs += _list_videos(source) if is_flat else _list_nested(source)
     subject = predictor.given_subject
     if len(sources) > 1 and (":" in str(subject) or parse_selection(subject).prompts):
         raise ValueError("--subject is a place in one recording. Give each its own command.")

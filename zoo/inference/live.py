@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 from components.data.media.frame import Frame
 from components.data.tracking.motion.windows import draw_mask
 from registry.advice import public_function
+from registry.findings import Finding
 from registry.instances import Detections
 from registry.runtime.modules import eval_mode
 from registry.runtime.progress import write_line
@@ -104,6 +105,12 @@ class LivePredictor:
         predictor = make_predictor(
             model, device, min_score=min_score, num_individuals=num_individuals
         )
+        if predictor.cropping is not None:
+            message = (
+                "this model has learned from crops, and its finder needs a whole recording. Give "
+                "it squares around the subject, or make a student with `keypoint-zoo distill`."
+            )
+            write_line(Finding("crop_expected", message))
         self._noun = predictor.noun
         self.names: list[str] = list(predictor.model.keypoints["names"])
         self._is_student = is_student(predictor.model)

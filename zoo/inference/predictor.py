@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import math
 import os
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
@@ -26,7 +27,7 @@ from components.data.tracking.subjects.selection import SubjectLike, format_sele
 from registry.build import build
 from registry.contract import need
 from registry.errors import ConfigError
-from registry.findings import Finding
+from registry.findings import Finding, KeypointZooWarning
 from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
 from registry.io.provenance import digest_files
@@ -433,6 +434,7 @@ class Predictor:
             *(self._weights_digest, self.model.predict_thresholds),
             *(self._digest_files(*recording.files), clip, regions, recording.part),
             *(chain.pose.num_peaks, chain.zoom, chain.flow_interval, chain.describes),
+            isinstance(chain, SearchChain),
             *(chain.detection.num_individuals, getattr(chain.detection, "given_count", None)),
         )
         return EstimateLog(chain.pose.shape, file, ascii(key), chain.pose.precision)
@@ -539,7 +541,7 @@ class Predictor:
             )
         chains = [in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
         is_open = not (regions or whole.detection.num_individuals or whole.films_people)
-        fps = self.fps or recording.fps
+        fps = (self.fps or recording.fps) / (recording.part.step if recording.part else 1)
         if is_video and is_open and (count := count_individuals(whole, recording, fps)):
             message = "{name}: following {subjects}. If it shows more, give --individuals."
             subjects = format_count(count, "animal")
@@ -586,8 +588,12 @@ class Predictor:
 
 def _has_scores(model: Model, preprocess: Preprocess) -> bool:
     """Return whether a model gives scores, whatever it declares."""
-    blank = np.zeros((*as_pair(preprocess.image_size), 3), np.uint8)
-    return need(model.predict(blank), "landmarks").score is not None
+    if "landmarks.score" in model.infers:
+        return True
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", KeypointZooWarning)  # they would be about this blank image
+        blank = np.zeros((*as_pair(preprocess.image_size), 3), np.uint8)
+        return need(model.predict(blank), "landmarks").score is not None
 
 
 def _count_frames(recording: Recording) -> int | None:

@@ -156,12 +156,13 @@ def animate(
     whole = Drawing(model, ref)
     picture = read_displayed(source, background=whole.background)
     video = open_clip(driving, whole.background)
-    is_cropped = False  # whether only the video needs cropping
+    crops_picture, crops_only_picture = box is None, False
     if crop is None and is_face_model:
         crop = any(np.ptp(size) for size in (picture.shape[:2], video.size_of(0)))
     elif crop is None:
-        needs = [whole.needs_crops(each) for each in (Recording.of_images([picture]), video)]
-        crop, is_cropped = any(needs), needs == [False, True]
+        crop = whole.needs_crops(video)
+        crops_picture &= whole.needs_crops(Recording.of_images([picture]))
+        crops_only_picture = crops_picture and not crop
     if finds_subject(model):
         if best_frame:
             raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
@@ -200,8 +201,11 @@ def animate(
         windows = (
             SubjectWindows(video, Cropping.of_model(model, finder, subject)) if follows else None
         )
-        if windows and box is None and not is_cropped:
+        if windows and (crops_picture or finder or subject) and box is None:
             canvas = drawing.narrow(windows.find(picture))
+        elif crops_only_picture:
+            alone = SubjectWindows(open_clip(source, whole.background), Cropping.of_model(model))
+            canvas = drawing.narrow(alone.canvas(0, picture))
         else:
             canvas = drawing.canvas(picture)
         own_size = renders.driver is not None and renders.working_size is not None
@@ -210,7 +214,7 @@ def animate(
     if finds_subject(model):
         model.find_subject(drawing.to_tensor([inputs.canvas.region]), f"'{source}'")
         _check_has_subject(model, whole, inputs, driving)
-    elif crop or crops_faces:
+    elif crop or crops_faces or crops_only_picture:
         warn_if_unusual(model, [inputs.canvas.region], str(source))
         warn_if_unusual(model, [first_seen], str(driving))
     else:

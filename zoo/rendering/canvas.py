@@ -56,7 +56,8 @@ class Drawing:
         self._any_size = getattr(model, "working_size", None) is not None
         self.preprocess: Preprocess = model.preprocess
         if box is not None:
-            self.require_own_size("--box")
+            if not has_learned_crops(model):  # whose box takes the place of the finder's
+                self.require_own_size("--box")
             self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"), frame_size=None)
 
     @property

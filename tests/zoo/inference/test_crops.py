@@ -14,6 +14,7 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.sources.find_clips import find_clips
@@ -23,6 +24,8 @@ from registry.findings import collect_findings
 from registry.subjects import Mask, Subjects, SubjectTrack
 from tests.support.zoo_packages import loadable_package
 from zoo.inference.predict import predict_to_files
+from zoo.inference.predictor import Predictor
+from zoo.models.model import Model
 
 FPS, LENGTH = 20, 20
 PATH = np.linspace(20, 140, LENGTH)
@@ -370,3 +373,29 @@ def test_results_keep_the_order_of_a_folder_that_has_grown(package):
         save(f"day/{name}.mp4", walk(PATH))
         results = list(predict_to_files(package, ["day"], "out", finder="motion", video=False))
     assert [result.table.name for result in results] == ["a_landmarks.csv", "b_landmarks.csv"]
+
+
+@pytest.mark.slow
+def test_crops_are_made_again_for_another_model_and_a_moved_recording(package, monkeypatch):
+    save("first/clip.mp4", walk(PATH))
+    options = {"out": Path("out"), "finder": "motion", "video": False}
+    list(predict_to_files(package, [Path("first/clip.mp4")], **options))
+    Path("first").rename("second")
+    list(predict_to_files(package, [Path("second/clip.mp4")], **options))
+    width = FrameStore("out/clip_cropped").windows(0)[0][2]
+    monkeypatch.setattr(Model, "crop_scale", 2 * DEFAULT_CROP_SCALE)
+    list(predict_to_files(package, [Path("second/clip.mp4")], **options))
+    assert FrameStore("out/clip_cropped").windows(0)[0][2] > 1.5 * width
+
+
+@pytest.mark.slow
+def test_a_model_of_crops_reads_only_the_images_of_a_folder_that_has_some(of_crops):
+    save("frames", walk(PATH))
+    save("frames/rejects", walk(PATH)[:2])
+    assert len(zoo.predict(of_crops, "frames").xy) == LENGTH
+
+
+def test_min_score_says_nothing_of_the_image_that_probes_the_model():
+    with collect_findings() as findings:
+        Predictor(zoo.load("factorized-puppets"), min_score=0.1)
+    assert not findings

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from components.data.media.recording import Recording
 from components.data.store.reader import STORE_FILE, FrameStore
+from components.data.store.repeat import EDITED_LABELS_FILE
 from components.data.store.writer import prepare
 from registry.io.atomic import atomic_write
 from registry.io.folders import claim_file
@@ -64,13 +65,27 @@ def _discard_outdated(folder: Path, recording: Recording, cropping: Cropping) ->
     fingerprint_file = folder / FINGERPRINT_FILE
     if fingerprint_file.is_file() and (folder / STORE_FILE).is_file():
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
-        if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
+        is_kept = stored == fingerprint or not stored.startswith(prefix)  # `prepare` refuses that
+        if is_kept and not _is_superseded(folder, cropping):
             return
         write_line(
-            f"{recording.path} has changed since it was cropped, or its regions, finder or "
-            "subject have, so it is cropped again."
+            f"{recording.path} has changed since it was cropped, or its model, regions, finder "
+            "or subject have, so it is cropped again."
         )
         for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
             file.unlink()
     with atomic_write(fingerprint_file) as temporary:
         temporary.write_text(fingerprint, encoding="ascii")
+
+
+def _is_superseded(folder: Path, cropping: Cropping) -> bool:
+    """Return whether unlabelled crops were made for another model, or their recording has moved."""
+    if (folder / EDITED_LABELS_FILE).exists():
+        return False
+    try:
+        about = FrameStore(folder).about
+    except (OSError, ValueError):  # `prepare` goes on with an interrupted set
+        return False
+    options = about["options"]
+    is_other = (options.get("crop_scale"), about["image_size"]) != (cropping.scale, cropping.size)
+    return is_other or not Path(options["raw"]).exists()
