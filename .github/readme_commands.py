@@ -6,8 +6,6 @@ The input is a generated clip. The outputs are kept in FOLDER, which must not ex
 they are deleted.
 """
 
-from __future__ import annotations
-
 import csv
 import shutil
 import subprocess

@@ -1,16 +1,14 @@
 """The base classes of pipelines, and the steps that their ``forward`` methods share."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, ClassVar, cast
 
 import torch
 from torch import Tensor, nn
+from torch.compiler import is_exporting
 
 from components.layers.condition import find_condition
-from components.ops.backend.tracing import is_exporting
 from components.rendering.animation import RenderingMixin, as_renders
 from components.rendering.select_limbs import select_limbs
 from components.training.fit_encoder import fit_to_images, fit_to_prior, is_head
@@ -230,7 +228,7 @@ class BasePipeline(nn.Module):
         self._forward_has_run = False
         try:
             outputs: Outputs = self(batch)
-        except (MissingFieldError, KeyError):  # the latter for an entry of extra
+        except MissingFieldError, KeyError:  # the latter for an entry of extra
             return None
         except Exception as error:
             uses_empty_field = "NoneType" in str(error)

@@ -1,7 +1,5 @@
 """Keypoint predictors that need no trained model; reported next to every keypoint score."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain

@@ -11,8 +11,6 @@ The first one needs ``pip install face-alignment``, which downloads its weights 
 first used; the other one ``pip install onnxruntime`` and the file of a network.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Messages are written once, with flags. While a `public_function` runs, those tha
 for are reworded. Whole commands and quoted names stay as they are.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import re
@@ -14,11 +12,12 @@ from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from functools import partial, wraps
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import numpy as np
 
-Function = TypeVar("Function", bound=Callable[..., Any])
+from registry.signatures import read_signature
+
 Parameters = Mapping[str, inspect.Parameter]
 
 RENAMED_FLAGS = {"individuals": "num_individuals", "cfg-options": "options", "set": "options"}
@@ -78,9 +77,9 @@ def advise_for(parameters: Parameters) -> Iterator[None]:
         _parameters.reset(token)
 
 
-def public_function(function: Function) -> Function:
+def public_function[Function: Callable[..., Any]](function: Function) -> Function:
     """Let a function take NumPy numbers and any path-like object, and advise with its arguments."""
-    parameters = inspect.signature(function).parameters
+    parameters = read_signature(function).parameters
 
     @wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:

@@ -1,7 +1,5 @@
 """Minimum-cost matching, on which every tracker and every comparison of instances is built."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,8 +1,5 @@
 """Build components from nested config dicts, children first; errors name the config path."""
 
-from __future__ import annotations
-
-import inspect
 import math
 import os
 from collections.abc import Mapping, Sequence
@@ -13,6 +10,7 @@ from typing import Any, Literal, Union, get_args, get_origin
 from registry.conditions import find_ineffective
 from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
 from registry.roles import ROLES, Role
+from registry.signatures import read_signature
 from registry.typecheck import (
     check_arguments,
     convert_sizes,
@@ -63,7 +61,7 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         }
         try:
             return cls(**kwargs)
-        except (KeyboardInterrupt, OptionError):
+        except KeyboardInterrupt, OptionError:
             raise
         except BaseException as error:  # a plugin's constructor may even call exit()
             message = format_error(error)
@@ -157,7 +155,7 @@ def _total_memory_bytes() -> int:
     """Return the size of this machine's physical memory."""
     try:
         return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    except (AttributeError, ValueError, OSError):  # no sysconf on Windows
+    except AttributeError, ValueError, OSError:  # no sysconf on Windows
         return 2**36
 
 
@@ -338,11 +336,11 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
             if issubclass(cls, nn.Module):  # calling a network calls its forward
                 method_name = "forward"
         implementation = getattr(cls, method_name, None)
-        expected = list(inspect.signature(method).parameters)[1:]
+        expected = list(read_signature(method).parameters)[1:]
         expected_call = f"{method_name}({', '.join(expected)})"
         if implementation is None:
             return f"it has no {expected_call}"
-        parameters = list(inspect.signature(implementation).parameters.values())[1:]
+        parameters = list(read_signature(implementation).parameters.values())[1:]
         takes_any = bool(parameters) and parameters[0].kind is parameters[0].VAR_POSITIONAL
         # nn.Module's own forward takes anything, and only raises
         if name == "__len__" or (takes_any and implementation.__name__ != "_forward_unimplemented"):
@@ -358,7 +356,7 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
             reserved = {
                 argument
                 for role_method in role_methods
-                for argument in inspect.signature(role_method).parameters
+                for argument in read_signature(role_method).parameters
             }
             matches = all(a == b or a not in reserved for a, b in zip(actual, expected))
         if not matches or extra_required:

@@ -1,18 +1,19 @@
 """Arguments that take effect only together with others, and are refused otherwise."""
 
-from __future__ import annotations
-
-import inspect
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T", bound=type)
+from registry.signatures import read_signature
 
 _ATTRIBUTE = "_argument_conditions"
 
 
-def only_with(condition: str, holds: Callable[[Any], object], *names: str) -> Callable[[T], T]:
+def only_with[T: type](
+    condition: str,
+    holds: Callable[[Any], object],
+    *names: str,
+) -> Callable[[T], T]:
     """Return a decorator which declares when some arguments of a component take effect.
 
     ``build`` refuses them otherwise, and a stored config is read without them.
@@ -35,7 +36,7 @@ def find_ineffective(cls: type, arguments: Mapping[str, Any]) -> dict[str, str]:
     conditions = vars(cls).get(_ATTRIBUTE, ())  # a subclass may use the arguments otherwise
     if not conditions:
         return {}
-    defaults = {name: each.default for name, each in inspect.signature(cls).parameters.items()}
+    defaults = {name: each.default for name, each in read_signature(cls).parameters.items()}
     values = {**defaults, **arguments}
     return {
         name: condition

@@ -10,17 +10,14 @@ Each field is declared once, with its shape, description and producer as metadat
 docstrings and error messages are generated from these. ``extra`` holds plugins' tensors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 
-T = TypeVar("T")
 FROM_DATASET = "the dataset (data.train, data.test)"
 FROM_SECOND_VIEW = "transforms/second_view"
 FROM_PRIOR = "a pipeline given data.prior"
@@ -109,7 +106,7 @@ def _format_array(value: Any) -> str:
     return text + device
 
 
-def _document_fields(cls: type[T]) -> type[T]:
+def _document_fields[T](cls: type[T]) -> type[T]:
     """Append the fields to the class's docstring, and give it a compact ``repr``."""
     cls.__repr__ = summarize_fields  # type: ignore[method-assign]
     lines = []

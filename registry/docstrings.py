@@ -5,8 +5,6 @@ every component would take seconds, and would fail for plugins that cannot be im
 arguments of a component come from its class.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re
@@ -20,6 +18,7 @@ from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
 from registry import plugins
 from registry.errors import ConfigError
 from registry.roles import ROLES
+from registry.signatures import read_signature
 from registry.typecheck import get_constructor_hints
 
 SECTIONS = ("Args", "Attributes", "Shapes", "Range", "Raises", "Example", "Source", "Differs")
@@ -58,7 +57,7 @@ class ComponentDoc(NamedTuple):
                 None if parameter.default is parameter.empty else repr(parameter.default),
                 self.meanings.get(name, ""),
             )
-            for name, parameter in inspect.signature(cls).parameters.items()
+            for name, parameter in read_signature(cls).parameters.items()
             if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
         )
 

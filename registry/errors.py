@@ -1,7 +1,5 @@
 """Exception classes, and helpers that format error messages."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Iterable, Iterator
@@ -62,8 +60,7 @@ OUT_OF_MEMORY_MESSAGES = (
 )
 SHARED_MEMORY_MESSAGES = (
     "insufficient shared memory",  # a loader process has died of it
-    "unable to allocate shared memory",  # torch 2.14
-    "unable to write to file </torch_",  # torch 2.6
+    "unable to allocate shared memory",
 )
 MEMORY_ADVICE = (
     "Compute batches in parts (train.micro_batches=4), or lower evaluate.batch_size, data.workers "

@@ -1,7 +1,5 @@
 """Check before training that the pipeline produces every field that losses and metrics read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 A check returns findings. Code decides by their ``code`` and ``values``, never by their words.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import sys

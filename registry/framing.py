@@ -4,8 +4,6 @@ The record is plain data. A checkpoint holds it as ``preprocess``, a package in 
 name, and ``zoo.models.preprocess.Preprocess`` applies it and describes its keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The size of images in a config: one side for a square, or height and width."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from registry.errors import ConfigError

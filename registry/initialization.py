@@ -1,7 +1,5 @@
 """Apply mmengine's ``init_cfg`` to built parts, and keep the weights that they have loaded."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Pixel centres are at integers, and y points down. Importing this module does not load torch.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read the format that torch wrote before 1.6, which it no longer reads safely from 2.16 on."""
 
-from __future__ import annotations
-
 import os
 import pickle
 from collections import OrderedDict

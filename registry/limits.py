@@ -4,8 +4,6 @@ They lie above what real work needs, and turn a typo into a refusal instead of a
 docs/reference/limits.md lists them, with the limits that the readers of files keep.
 """
 
-from __future__ import annotations
-
 from registry.errors import ConfigError
 
 MAX_IMAGE_SIDE = 4096  # pixels of a model's input, and of the images of a prepared set

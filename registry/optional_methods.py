@@ -1,9 +1,8 @@
 """Find the optional methods of a part."""
 
-from __future__ import annotations
-
-import inspect
 from typing import Any
+
+from registry.signatures import read_signature
 
 
 def find_method(part: Any, name: str) -> Any:
@@ -23,7 +22,7 @@ def accepts(method: Any, *args: Any, **kwargs: Any) -> bool:
     if not callable(method) or hasattr(method, "state_dict"):
         return False
     try:
-        inspect.signature(method).bind(*args, **kwargs)
-    except (TypeError, ValueError):
+        read_signature(method).bind(*args, **kwargs)
+    except TypeError, ValueError:
         return False
     return True

@@ -9,8 +9,6 @@ and decorates the class with ``@ENCODERS.register_module("encoders/acme/convnext
 not installed is named in a config instead: ``plugins = ["my_module"]``.
 """
 
-from __future__ import annotations
-
 import importlib
 import sys
 import warnings

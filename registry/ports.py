@@ -1,7 +1,5 @@
 """What a part states about the fields that it reads and gives; see ``docs/internals.md``."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The clips and metadata that dataset readers provide to ``keypoint-zoo prepare``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

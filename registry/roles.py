@@ -6,8 +6,6 @@ the name of a class works too. The registries are flat: no parents, no scope swi
 import paths.
 """
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 import pkgutil

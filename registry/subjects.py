@@ -4,8 +4,6 @@ A box is (left, top, width, height) in pixels of a recording's frames, as they a
 pixel at the top left covers the box (0, 0, 1, 1).
 """
 
-from __future__ import annotations
-
 import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The thresholds by which ``zoo.predict`` turns the outputs of a model's networks into points."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, fields
 from numbers import Real

@@ -1,7 +1,5 @@
 """Run a tracker of either protocol, and check what it returns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import pairwise
 from typing import Any

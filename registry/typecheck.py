@@ -3,16 +3,13 @@
 A value is valid if it matches its argument's annotation and lies within ``LIMITS``.
 """
 
-from __future__ import annotations
-
-import inspect
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import is_dataclass
 from functools import lru_cache
 from inspect import Parameter
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, TypeAlias, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
 import numpy as np
 
@@ -26,8 +23,9 @@ from registry.limits import (
     MAX_LAYERS,
     MAX_WORKERS,
 )
+from registry.signatures import read_signature
 
-Part: TypeAlias = Annotated[Mapping[str, Any], "component"]  # in a config: a dict with a type
+Part = Annotated[Mapping[str, Any], "component"]  # in a config: a dict with a type
 
 MAX_NUMBER = 2**62  # of any number in a config: beyond it, seeds and indices overflow
 MAX_NESTING = 50  # depth of nested dicts and lists
@@ -77,7 +75,7 @@ def get_constructor_hints(cls: Any) -> dict[str, Any]:
     """Return the constructor's annotations; empty if some name exists for type checkers only."""
     try:
         return dict(_evaluate_hints(cls.__init__))
-    except (NameError, TypeError, AttributeError, SyntaxError):
+    except NameError, TypeError, AttributeError, SyntaxError:
         return {}
 
 
@@ -90,7 +88,7 @@ def get_arguments(cls: Any) -> dict[str, Parameter] | None:
     """Return the keyword arguments of ``cls``; None if it accepts any (``**kwargs``)."""
     if getattr(cls.__init__, "__module__", "") == "torch.nn.modules.module":
         return {}  # nn.Module's own constructor has **kwargs, but refuses them
-    parameters = inspect.signature(cls).parameters
+    parameters = read_signature(cls).parameters
     if any(p.kind is p.VAR_KEYWORD for p in parameters.values()):
         return None
     return {key: p for key, p in parameters.items() if p.kind is not p.VAR_POSITIONAL}
@@ -140,7 +138,7 @@ def check_values(cls: Any, arguments: Mapping[str, Any], path: str, name: str = 
             high = max(high, MAX_COUNT)
         elif name:
             high = SHIPPED_MAXIMA.get(key, high)
-        if name and low == 1 and inspect.signature(cls).parameters[key].default == 0:
+        if name and low == 1 and read_signature(cls).parameters[key].default == 0:
             low = 0
         argument_path = f"{path}.{key}" if path else key
         check_type(arguments[key], hint, argument_path, f" of {name}" if name else "", (low, high))

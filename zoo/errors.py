@@ -1,7 +1,5 @@
 """The errors of the zoo: each message says what went wrong, why, and what to do."""
 
-from __future__ import annotations
-
 from typing import Any
 
 MAX_MESSAGE_CHARS = 2000

@@ -1,7 +1,5 @@
 """Formatting values for tables and for JSON output."""
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Find the data of a run of ``keypoint-zoo fit`` after its project folder has been moved."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping

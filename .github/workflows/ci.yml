@@ -23,10 +23,10 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: ubuntu-latest, python: "3.11" }
+          - { os: ubuntu-latest, python: "3.14" }
           - { os: ubuntu-latest, python: "3.15" }
-          - { os: macos-latest, python: "3.11" }
-          - { os: windows-latest, python: "3.11" }
+          - { os: macos-latest, python: "3.14" }
+          - { os: windows-latest, python: "3.14" }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     defaults:
@@ -54,7 +54,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: .ci/run
 
   exhaustive:
@@ -67,31 +67,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: .ci/run
         env:
           SLOW_TESTS: slow or exhaustive
-
-  versions:
-    name: Quick tier (Python ${{ matrix.python }}, ${{ matrix.resolution }})
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - { python: "3.10", resolution: lowest-direct }
-          # the newest Python for which h5py, PyTables and ONNX Runtime have wheels
-          - { python: "3.14", resolution: highest }
-    runs-on: ubuntu-latest
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v6
-        with:
-          python-version: ${{ matrix.python }}
-      - name: Install
-        run: |
-          python -m pip install uv
-          uv venv --python ${{ matrix.python }} "$RUNNER_TEMP/venv"
-          echo "$RUNNER_TEMP/venv/bin" >> "$GITHUB_PATH"
-          uv pip install --python "$RUNNER_TEMP/venv" --resolution ${{ matrix.resolution }} -e '.[test]'
-      - run: pytest

@@ -1,7 +1,5 @@
 """The first order motion model's bottleneck: a point and a local affine map per landmark."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration

@@ -1,7 +1,5 @@
 """Zhang et al.'s bottleneck: at every pixel, landmarks and background compete."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration

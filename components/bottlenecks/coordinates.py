@@ -1,7 +1,5 @@
 """TPSM's bottleneck: a linear layer regresses the coordinates directly, without heatmaps."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32

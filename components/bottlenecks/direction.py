@@ -1,7 +1,5 @@
 """DRNET's pose: a unit vector, interpreted as points."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

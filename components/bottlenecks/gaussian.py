@@ -1,7 +1,5 @@
 """The factorized model's bottleneck: each map becomes the Gaussian with its moments."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Torchvision's keypoint R-CNN: the 17 COCO keypoints of a person, for evaluating renders."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Landmarks at the geometric medians of their heatmaps."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

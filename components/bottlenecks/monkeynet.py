@@ -1,7 +1,5 @@
 """Monkey-Net's bottleneck: each map becomes the Gaussian with its moments, never too thin."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration

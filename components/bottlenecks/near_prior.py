@@ -1,7 +1,5 @@
 """Landmarks that are sought where the poses of a prior have their keypoints."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

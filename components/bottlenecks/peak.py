@@ -1,7 +1,5 @@
 """Landmarks at the peaks of their heatmaps."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.confidence import MIN_SCORE

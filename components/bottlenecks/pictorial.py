@@ -1,7 +1,5 @@
 """Landmarks at the heatmap peaks that agree with the positions of other landmarks."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """Landmarks located by matching learned reference descriptors against the image."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

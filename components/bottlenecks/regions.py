@@ -1,7 +1,5 @@
 """A bottleneck that divides the subject into regions, and describes each by an ellipse."""
 
-from __future__ import annotations
-
 import math
 
 import torch

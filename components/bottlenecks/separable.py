@@ -1,7 +1,5 @@
 """IMM's bottleneck: each map becomes one point, computed separately per axis."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration

@@ -1,7 +1,5 @@
 """KeypointGAN's eta: regresses keypoints from a skeleton image."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """The factorized model without a mask: foreground and background are added."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from torch import Tensor, nn

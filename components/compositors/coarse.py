@@ -1,7 +1,5 @@
 """The factorized model's mask and background, from networks that suit a CPU."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import torch

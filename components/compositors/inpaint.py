@@ -1,7 +1,5 @@
 """Alpha-blend the foreground over the source, whose subject is filled in from around it."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 import torch

@@ -1,7 +1,5 @@
 """The factorized model's compositor: foreground over a background filled in from the source."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

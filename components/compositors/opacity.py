@@ -1,7 +1,5 @@
 """Alpha-blend the foreground over the source, from which the subject is removed by inpainting."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

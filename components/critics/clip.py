@@ -1,7 +1,5 @@
 """SAVP's critic of whole clips."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """KeypointGAN's D_X: scores a whole image, given another image of the same object."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

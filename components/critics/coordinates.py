@@ -1,7 +1,5 @@
 """A critic of poses that sees their coordinates instead of a drawing."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """The patch critic of FOMM and Monkey-Net, which also returns the features of its blocks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """The patch critic of CycleGAN at several scales: KeypointGAN's D_Y."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

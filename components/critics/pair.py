@@ -1,7 +1,5 @@
 """DRNET's scene discriminator: do two poses come from one clip?"""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

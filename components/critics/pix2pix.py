@@ -1,7 +1,5 @@
 """The factorized model's critic on KTH: pix2pixHD's patch critic at several scales."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.critics.multiscale_patch import patch_critic

@@ -1,7 +1,5 @@
 """The background of each clip without its subject, even if that never leaves its place."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import numpy as np

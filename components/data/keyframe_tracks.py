@@ -1,7 +1,5 @@
 """Find tracks of points through the keyframes of a dataset's clips."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache, partial
 from itertools import pairwise

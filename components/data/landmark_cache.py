@@ -1,7 +1,5 @@
 """Landmark states of a dataset, predicted once and cached with a fingerprint of their source."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -37,7 +35,7 @@ def load_states(path: Path, fingerprint: str) -> Array | None:
             if (file.metadata() or {}).get("fingerprint") != fingerprint:
                 return None
             return file.get_tensor("states")
-    except (OSError, SafetensorError):
+    except OSError, SafetensorError:
         return None
 
 

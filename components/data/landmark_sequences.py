@@ -1,7 +1,5 @@
 """Landmark states of whole clips, in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

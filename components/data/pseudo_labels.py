@@ -1,7 +1,5 @@
 """Let a teacher label images, and select the points that a student may learn."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from typing import Any

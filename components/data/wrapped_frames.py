@@ -1,7 +1,5 @@
 """Single frames of a dataset of clips, for the datasets that pair them in their own way."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from components.data.media.grayscale import expand_gray

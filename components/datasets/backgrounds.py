@@ -88,7 +88,8 @@ class Backgrounds(MapStyleDataset):
         name, frames = self.clips[clip]
         t = index - int(self._ends[clip]) + len(frames)
         limit = min(NEAR_GAP, self.max_gap) if rng.random() < NEAR_SHARE else self.max_gap
-        source_t = np.clip(t + rng.choice((-1, 1)) * rng.integers(1, limit + 1), 0, len(frames) - 1)
+        gap = rng.choice((-1, 1)) * rng.integers(1, limit + 1)
+        source_t = int(np.clip(t + gap, 0, len(frames) - 1))
         t, source_t = self._nearest_masked(frames, t), self._nearest_masked(frames, source_t)
         item = {
             **read_extra(self.frame_dataset, frames[t], self.clips[-1][1].stop - 1),

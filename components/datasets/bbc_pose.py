@@ -1,7 +1,5 @@
 """BBC Pose: twenty sign language videos with seven upper-body joints."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, Literal
 

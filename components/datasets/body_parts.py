@@ -1,7 +1,5 @@
 """Generated people with the truth about their body parts, also where these are hidden."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import deepcopy
 from typing import Any

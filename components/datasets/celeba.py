@@ -1,7 +1,5 @@
 """CelebA for training and MAFL for evaluation: aligned faces with five points."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, Literal
 

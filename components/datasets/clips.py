@@ -1,7 +1,5 @@
 """Clips of consecutive frames from a dataset of frames."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """DeepFashion in-shop: people in front of plain walls, with the view in the file name."""
 
-from __future__ import annotations
-
 import math
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """People and other jointed figures, drawn on the fly from 3D poses, with exact keypoints."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reconstruction from the first frame: every source is the first frame of its clip."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Pairs of nearby frames with the optical flow between them."""
 
-from __future__ import annotations
-
 import math
 from collections import OrderedDict
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Frames of clips: of a prepared set, or of videos and folders of images."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from functools import cached_property, partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Recorded and generated motion of people, as the joints that a detector would find in a clip."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

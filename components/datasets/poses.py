@@ -1,7 +1,5 @@
 """Poses without images: an unpaired prior from the annotations of another dataset."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path

@@ -7,8 +7,6 @@ depend on the shape of the image but not on its size; lengths in the tables use 
 square image is 2 wide).
 """
 
-from __future__ import annotations
-
 import math
 from collections import OrderedDict
 from functools import cache

@@ -1,7 +1,5 @@
 """Mice and rats seen from above, generated on the fly from a seed, with exact keypoints."""
 
-from __future__ import annotations
-
 import os
 from collections import OrderedDict
 from collections.abc import Container, Sequence

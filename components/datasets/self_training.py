@@ -1,7 +1,5 @@
 """Labelled images together with images that a model has labelled."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

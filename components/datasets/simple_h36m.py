@@ -1,7 +1,5 @@
 """Simplified Human3.6M: people cropped from Human3.6M at 128 x 128, with 32 joints and masks."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 from typing import Any, Literal

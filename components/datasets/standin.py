@@ -1,7 +1,5 @@
 """Random images and keypoints of a given shape, for when licensed data is unavailable."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

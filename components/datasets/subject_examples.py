@@ -1,7 +1,5 @@
 """The frames in which a teacher has drawn one subject, as a finder collects them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The base of the decoders that draw an image, with an opacity if a compositor needs one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """An image decoder that learns from random weights in minutes on a CPU."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

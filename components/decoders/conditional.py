@@ -1,7 +1,5 @@
 """KeypointGAN's and IMM's decoder Psi: from a pose and an appearance to an image."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

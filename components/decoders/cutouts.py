@@ -1,7 +1,5 @@
 """A decoder that cuts the source into overlapping parts, and moves each with its own pixels."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

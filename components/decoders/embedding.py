@@ -1,7 +1,5 @@
 """A vector of the pose and maps of the source to an image."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

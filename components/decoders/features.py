@@ -1,7 +1,5 @@
 """A decoder of pretrained features instead of pixels."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu

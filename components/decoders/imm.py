@@ -1,7 +1,5 @@
 """IMM's renderer: from landmark maps and image features to an image."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """TPSM's generator: features of every size are warped, masked where occluded, and inpainted."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import torch

@@ -1,7 +1,5 @@
 """AutoLink's decoder: a masked image and the drawn pose -> the whole image."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import pairwise
 

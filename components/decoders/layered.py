@@ -1,7 +1,5 @@
 """A decoder that stacks warped copies of the source's own pixels, at any size."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

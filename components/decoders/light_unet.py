@@ -1,7 +1,5 @@
 """A small image decoder for training on a CPU, which also predicts an opacity mask."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Monkey-Net's generator: a U-Net whose skip connections are all warped."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """A decoder that only warps the source, without inpainting."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

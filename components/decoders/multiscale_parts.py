@@ -1,7 +1,5 @@
 """Lorenz et al.'s decoder: part maps at every scale, appearance at the three coarsest."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """The first order motion model's generator: warps, masks and inpaints the source's features."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fill each drawn map with its colour."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

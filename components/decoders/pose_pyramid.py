@@ -1,7 +1,5 @@
 """BKinD's decoder: features of the source, and both poses drawn anew at every scale."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A decoder that draws the subject and its mask from the ellipses of its regions, at any size."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """Sanchez and Tzimiropoulos's generator: residual blocks on landmark maps and image features."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

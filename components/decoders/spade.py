@@ -1,7 +1,5 @@
 """The factorized model's foreground decoder: shape from part maps, colour from part vectors."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from torch import Tensor, nn

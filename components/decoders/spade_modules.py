@@ -1,7 +1,5 @@
 """The foreground decoder as the factorized paper describes it: SPADE modules and one layer."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

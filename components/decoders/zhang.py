@@ -1,7 +1,5 @@
 """Zhang et al.'s decoder: each pixel takes the descriptor of its landmark or the background."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """The subject finder without labels: by motion before a static camera, or else by features."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from components.data.tracking.subjects.footage import Footage

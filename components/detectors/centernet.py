@@ -1,7 +1,5 @@
 """Find the instances in whole frames, as peaks of a heatmap of their centres."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

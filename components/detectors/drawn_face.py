@@ -1,7 +1,5 @@
 """Find faces without training: match the pretrained features of a picture to those of a drawing."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from itertools import islice, product

@@ -1,7 +1,5 @@
 """The subject as the user's own masks show it."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

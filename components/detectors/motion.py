@@ -4,8 +4,6 @@ Unless stated otherwise, sizes are in pixels of the downscaled frames of `foregr
 length is the longer side of its bounding box.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

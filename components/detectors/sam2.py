@@ -1,7 +1,5 @@
 """The finder on features, with outlines that SAM 2 draws."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property

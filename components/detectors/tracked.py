@@ -1,7 +1,5 @@
 """A subject finder for any footage: DETR names the subjects, and SAM 2 follows them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property

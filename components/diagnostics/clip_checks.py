@@ -1,7 +1,5 @@
 """Notice training clips that differ in shape, or that hold several recordings."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

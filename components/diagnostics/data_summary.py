@@ -1,8 +1,5 @@
 """Say what a run really trains on, and which clips it leaves out."""
 
-from __future__ import annotations
-
-import inspect
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import chain
@@ -16,6 +13,7 @@ from registry.config.runner_keys import as_list
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.findings import Finding
 from registry.roles import DATASETS
+from registry.signatures import read_signature
 from registry.wording import format_count
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
@@ -97,7 +95,7 @@ def describe_dataset(node: Any, dataset: Any) -> str:
     rows, columns = frames.image(0).shape[:2]
     if sizes == [(columns, rows)]:
         return f"{text}, {columns} x {rows}"
-    arguments = inspect.signature(type(frames)).parameters
+    arguments = read_signature(type(frames)).parameters
     fit = node.get("fit", arguments["fit"].default if "fit" in arguments else "stretch")
     fit = framing.describe_dataset(frames).get("fit", fit)  # a prepared set has its own
     keeps_shape = all(width * rows == height * columns for width, height in sizes)

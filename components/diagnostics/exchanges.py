@@ -6,8 +6,6 @@ limb does. So the model's points are followed again by their momentum, and compa
 Legend: T frames, K points. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Legend: N images, K landmarks. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Notice that a run subtracts backgrounds which a moving camera has made useless."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

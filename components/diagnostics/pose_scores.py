@@ -3,8 +3,6 @@
 Legend: K landmarks. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 from itertools import compress
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Notice, without labels, that the poses of a prior do not suit the frames or the model."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -91,7 +89,7 @@ def _check_place(poses: Array, subjects: Array | None, names: Sequence[str]) -> 
             + SIZE_ADVICE
             + " Leave out keypoints that your frames do not show with data.prior.select."
         )
-        name = names[is_outside.sum(axis=0).argmax()]
+        name = names[int(is_outside.sum(axis=0).argmax())]
         return Finding("prior_outside", message, share=is_outside.mean(), name=name)
     if subjects is not None and measure_cover(poses, subjects) >= MIN_COVERED_SHARE:
         return _check_shift(poses, subjects) or _check_length(poses, subjects)
@@ -190,7 +188,7 @@ def measure_scatter(poses: Array) -> float:
     """Return the RMS distance of poses (N, K, 2) from their mean, in RMS radii of that mean."""
     variance = poses.var(axis=0).sum(axis=-1).mean()
     squared_radius = poses.mean(axis=0).var(axis=0).sum()
-    return float(np.sqrt(variance / max(squared_radius, np.finfo(np.float32).eps)))
+    return float(np.sqrt(variance / np.maximum(squared_radius, np.finfo(np.float32).eps)))
 
 
 def _box_around(poses: Array) -> Array:

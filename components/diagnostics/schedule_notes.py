@@ -1,7 +1,5 @@
 """The note with which a run begins if its learning-rate schedule does not fit its length."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from registry.findings import Finding

@@ -1,7 +1,5 @@
 """Judge discovered landmarks without labels, at the end of a run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """A trained network whose layers are adapted to another kind of object."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Spread the landmarks early in training by pulling each towards its own anchor point."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import replace

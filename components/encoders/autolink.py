@@ -1,7 +1,5 @@
 """AutoLink's detector: residual blocks down, plain ones up, one map of logits per landmark."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import pairwise
 from typing import Literal

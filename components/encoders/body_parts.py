@@ -1,7 +1,5 @@
 """The body parts of a person whose joints are known: where they show, and where they are hidden."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """A pose encoder that learns from random weights in minutes on a CPU."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import torch

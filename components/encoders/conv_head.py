@@ -1,7 +1,5 @@
 """A small convolutional network that turns a pretrained backbone's features into maps."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu, upsample2

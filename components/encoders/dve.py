@@ -1,7 +1,5 @@
 """DVE's small network: dilated convolutions, from an image to a descriptor for each pixel."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """An image to one vector."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.networks.vector_autoencoder import ToVector

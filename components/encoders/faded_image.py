@@ -1,7 +1,5 @@
 """The image itself as the appearance, scaled by a learned factor."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """A small head that finds landmarks in pretrained features, on the object that images share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial

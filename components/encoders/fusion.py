@@ -1,7 +1,5 @@
 """Heatmaps from a frozen backbone's features, sharpened by a shallow network on the pixels."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

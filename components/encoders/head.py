@@ -1,7 +1,5 @@
 """The head that brings any encoder to the channels and size that a bottleneck reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Lorenz et al.'s appearance encoder: one vector per part, from the trunk and the part maps."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d

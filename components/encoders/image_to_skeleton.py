@@ -1,7 +1,5 @@
 """KeypointGAN's image encoder Phi: an image to a skeleton image that is aligned with it."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

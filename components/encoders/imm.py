@@ -1,7 +1,5 @@
 """IMM's encoder: the image encoder and, with one more convolution, the pose encoder."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d

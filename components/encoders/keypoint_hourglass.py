@@ -1,7 +1,5 @@
 """The first order motion model's detector: an image to maps of landmarks and local affine maps."""
 
-from __future__ import annotations
-
 from typing import Any, Literal, cast
 
 import torch

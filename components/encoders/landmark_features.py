@@ -1,7 +1,5 @@
 """One appearance vector per landmark, reusing the pose encoder's features."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """A small pose encoder for training on a CPU."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.networks.light_unet import LightUNet as Net

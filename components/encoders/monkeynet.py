@@ -1,7 +1,5 @@
 """Monkey-Net's detector: an image to logits of landmark maps."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d

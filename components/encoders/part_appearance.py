@@ -1,7 +1,5 @@
 """The factorized model's appearance encoder: one vector per part, from maps and pose features."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The simplest appearance: one colour for each drawn map."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.image.rescale import resize

@@ -1,7 +1,5 @@
 """BKinD's appearance: the pose encoder's features of the source, so one backbone does both."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from registry.contract import Encoding, Pose, need

@@ -1,7 +1,5 @@
 """The feature maps of a pretrained vision transformer or ConvNet."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -9,12 +7,12 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.compiler import is_exporting
 from torch.nn import functional as F
 
 from components.data.landmark_cache import fingerprint
 from components.layers.pretrained.backbone import fixed_input_size, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
-from components.ops.backend.tracing import is_exporting
 from components.ops.grid import at_least_float32
 from registry.contract import Encoding
 from registry.data.feature_cache import FeatureCache, FrozenLayer, active_feature_cache

@@ -1,7 +1,5 @@
 """A U-Net whose downward path is a pretrained convolutional network."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Zhang et al.'s descriptors: the appearance of each landmark and of the background."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

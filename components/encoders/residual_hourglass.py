@@ -1,7 +1,5 @@
 """Lorenz et al.'s part encoder: an image to one map of logits per part."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

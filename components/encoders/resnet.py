@@ -1,7 +1,5 @@
 """ResNet-18's convolutions: an image, or two, to maps of 1/32 of its size."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from torch import Tensor, nn

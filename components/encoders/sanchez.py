@@ -1,7 +1,5 @@
 """The first layers of Sanchez and Tzimiropoulos's generator, which encode the appearance."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu

@@ -1,7 +1,5 @@
 """The trunk of IMM and KeypointGAN: four levels, each halving the map and doubling the channels."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Thewlis et al.'s detector: six convolutions, an image to one map of logits per landmark."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Any backbone as a pose encoder, with a light head that upsamples to half the size."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """BKinD's detector: a timm backbone whose levels are merged from coarse to fine."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """The factorized model's pose encoder: an image to one map of logits per landmark."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

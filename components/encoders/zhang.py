@@ -1,7 +1,5 @@
 """Zhang et al.'s detector: an image to maps of logits, one per landmark and the background."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.networks.skip_hourglass import SkipHourglass

@@ -1,7 +1,5 @@
 """Images of the model's intermediate results during training."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

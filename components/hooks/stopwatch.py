@@ -1,7 +1,5 @@
 """Measures how long an iteration takes, to plan a run of a given duration."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a run reports about itself: its setup before the start, its results at the end."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

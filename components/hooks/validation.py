@@ -1,7 +1,5 @@
 """Scores on the validation set during training, and the checkpoint that scored best."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -5,8 +5,6 @@ is written from one call of the network in milliseconds, where the ten seconds o
 ``torch.onnx.export`` are more than the runtime saves on several minutes of video.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 from collections import defaultdict, deque

@@ -1,7 +1,5 @@
 """Self-attention over the cells of a feature map."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Convolution blocks shared by several networks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The condition of a predictor, such as an action: how it is declared, chosen and embedded."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

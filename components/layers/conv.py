@@ -5,8 +5,6 @@ thresholds were measured with AVX2. With AVX-512, torch's convolutions can be mo
 fast as the matrix products that would replace them, so those CPUs use torch's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """A replay buffer of generated images for training a critic."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

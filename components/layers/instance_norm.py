@@ -3,8 +3,6 @@
 Group norm with one channel per group is no substitute: it is slower, and loses half the digits.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """Per-pixel softmax weights of several motions, with dropout of whole motions in training."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -4,8 +4,6 @@ On a GPU, autocast runs cuDNN's recurrent layers in float16 even if bfloat16 is 
 here has no loss scaling, so small gradients would become zero.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

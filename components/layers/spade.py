@@ -1,7 +1,5 @@
 """Spatially adaptive normalisation and its residual block."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

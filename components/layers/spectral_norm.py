@@ -1,7 +1,5 @@
 """Spectral normalisation of a layer's weight."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

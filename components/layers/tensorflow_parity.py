@@ -1,7 +1,5 @@
 """Layers as TensorFlow 1 computes them, for parity with IMM's code and checkpoints."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

@@ -1,7 +1,5 @@
 """A linear warmup factor."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -1,7 +1,5 @@
 """Thewlis et al.'s equivariance: each map of a warped view, mapped back, lies on the original's."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32, plane

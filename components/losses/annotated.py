@@ -1,7 +1,5 @@
 """Supervised heatmap loss on annotated keypoints."""
 
-from __future__ import annotations
-
 import math
 
 import torch

@@ -1,7 +1,5 @@
 """TPSM's background loss: forward and backward background motion must cancel."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """BKinD's reconstruction loss: VGG features whose errors are brought to one scale by constants."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

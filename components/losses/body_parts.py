@@ -1,7 +1,5 @@
 """Teach the body parts of generated people, their order in depth, and which joints are shown."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """The loss of a detector that predicts a heatmap of centres and a map of sizes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """Each landmark's map must have a single peak: Zhang et al.'s concentration constraint."""
 
-from __future__ import annotations
-
 import math
 
 from torch import Tensor, nn

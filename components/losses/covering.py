@@ -1,7 +1,5 @@
 """Spread landmarks over the whole foreground."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Least-squares GAN, the critic's side."""
 
-from __future__ import annotations
-
 from typing import Literal, cast
 
 from torch import Tensor, nn

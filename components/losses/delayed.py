@@ -1,7 +1,5 @@
 """A curriculum: a loss that is enabled after a number of steps."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.warmup import Warmup

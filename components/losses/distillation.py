@@ -1,7 +1,5 @@
 """A student's landmarks and heatmaps against the landmarks of its teacher."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.losses.annotated import heatmap_cross_entropy

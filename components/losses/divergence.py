@@ -1,7 +1,5 @@
 """KL term of a stochastic predictor."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

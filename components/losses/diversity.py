@@ -1,7 +1,5 @@
 """Thewlis et al.'s diversity: maps of different landmarks must not overlap."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

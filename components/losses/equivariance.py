@@ -1,7 +1,5 @@
 """Lorenz et al.'s equivariance: parts of a warped view, mapped back, match the original's."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """FOMM's Jacobian equivariance: local affine maps must rotate and stretch with the warp."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

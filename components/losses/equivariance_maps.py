@@ -1,7 +1,5 @@
 """BKinD's equivariance: the heatmaps of a rotated image must match the rotated heatmaps."""
 
-from __future__ import annotations
-
 import math
 
 from torch import Tensor, nn

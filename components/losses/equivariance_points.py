@@ -1,7 +1,5 @@
 """Equivariance of points: those of a warped view, mapped back, match the original's."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Equivariance of measured regions: those of a warped view stretch and rotate with the warp."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """Feature matching: a render and its target must have the same critic features."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Reconstruction of pretrained features, mostly on the foreground."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Lee et al.'s optical flow loss: near landmarks the generated image moves as the real one did."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Landmarks must move like the optical flow around them: Lee et al.'s idea applied to points."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

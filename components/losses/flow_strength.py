@@ -1,7 +1,5 @@
 """Attract landmarks to motion: the reward for strong optical flow in Zhang et al.'s code."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.flow import sample

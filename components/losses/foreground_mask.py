@@ -1,7 +1,5 @@
 """Teach the drawn mask from the foreground that pretrained features show."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Keep the pose image on what moves between the two frames of a pair."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """Flat heatmaps for keypoints that an image does not show."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """Distance of predicted joints from those true ones that are known."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Lee et al.'s perceptual loss: near landmarks the render must have the target's features."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from torch import Tensor, nn

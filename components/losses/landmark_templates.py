@@ -1,7 +1,5 @@
 """Each landmark must lie on a part that looks alike in all images."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """Supervise foreground, mask and background by background subtraction."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

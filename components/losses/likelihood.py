@@ -1,7 +1,5 @@
 """Zhang et al.'s reconstruction: the likelihood of the image under Gaussian noise."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from torch import Tensor

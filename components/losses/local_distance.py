@@ -1,7 +1,5 @@
 """The distance of a heatmap's local mean from the annotated keypoint."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32

@@ -1,7 +1,5 @@
 """Send some landmarks to what a mask marks, such as the hands that move."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from torch import Tensor, nn

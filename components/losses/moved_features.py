@@ -1,7 +1,5 @@
 """TPSM's warp loss: the source's warped features must match those of the driving image."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32

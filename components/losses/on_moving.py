@@ -1,7 +1,5 @@
 """Keep landmarks on the moving foreground."""
 
-from __future__ import annotations
-
 import math
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Lorenz et al.'s reconstruction loss: only pixels near a part count."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.gaussians import circular, draw_gaussians

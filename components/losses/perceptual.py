@@ -1,7 +1,5 @@
 """Perceptual reconstruction: compare images by the features of a frozen VGG or timm backbone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

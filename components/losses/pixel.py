@@ -1,7 +1,5 @@
 """Pixel reconstruction: mean difference from the target."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """On average, the landmarks must lie where the poses of the prior do."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.warmup import Warmup

@@ -1,7 +1,5 @@
 """CycleGAN's second cycle: pose, rendered image, pose again."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32

@@ -1,7 +1,5 @@
 """The regressor's point term: it must recover the points of a rasterized prior pose."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from registry.contract import Batch, Outputs, need

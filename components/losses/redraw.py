@@ -1,7 +1,5 @@
 """KeypointGAN's image term of the regressor: drawing its points must restore its input."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32

@@ -1,7 +1,5 @@
 """Teach the mask and the regions of ``bottlenecks/regions`` from cut-out subjects."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """DRNET's similarity: two frames of a clip have the same content."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

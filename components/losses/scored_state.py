@@ -1,7 +1,5 @@
 """Distance of predicted landmarks from those true ones that are present."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Landmarks of one image repel each other: Zhang et al.'s separation constraint."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.backend.transfer import constant

@@ -1,7 +1,5 @@
 """Distance of predicted landmark states from the true ones."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

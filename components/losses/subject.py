@@ -1,7 +1,5 @@
 """Teach a student the mask of its subject, and whether that is there and mirrored."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """Descriptor vector exchange: match pixels through the descriptors of an auxiliary image."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

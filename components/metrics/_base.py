@@ -1,7 +1,5 @@
 """Shared by metrics: units, frames and their names, scores of images and of keypoints."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Whether a landmark marks the same body part on every individual."""
 
-from __future__ import annotations
-
 import warnings
 from collections import defaultdict
 from typing import Any

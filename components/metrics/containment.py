@@ -1,7 +1,5 @@
 """How much of each landmark's probability lies on the foreground."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

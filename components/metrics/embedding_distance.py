@@ -1,7 +1,5 @@
 """Distances between a network's embeddings of renders and of their targets (AED, FID)."""
 
-from __future__ import annotations
-
 from typing import Any, Literal, cast
 
 import numpy as np

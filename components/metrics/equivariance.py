@@ -1,7 +1,5 @@
 """Whether landmarks follow the content of images under known warps; needs no annotation."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from typing import Any

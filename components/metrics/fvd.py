@@ -1,7 +1,5 @@
 """Frechet distance between predicted and true videos."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The fraction of degenerate landmarks; needs no annotation."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any

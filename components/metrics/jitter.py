@@ -1,7 +1,5 @@
 """How unsteadily landmarks move from frame to frame."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

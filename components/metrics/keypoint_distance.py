@@ -1,7 +1,5 @@
 """Distance between the keypoints a detector finds in renders and in targets (AKD, MKR)."""
 
-from __future__ import annotations
-
 import math
 import pkgutil
 from typing import Any

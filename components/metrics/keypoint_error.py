@@ -1,7 +1,5 @@
 """Distance between predicted landmarks and annotated keypoints, with nothing fitted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Mean absolute difference of renders and of predicted frames."""
 
-from __future__ import annotations
-
 from torch import Tensor
 
 from components.metrics._base import ImageScore

@@ -1,7 +1,5 @@
 """Learned perceptual distance of renders and of predicted frames."""
 
-from __future__ import annotations
-
 import warnings
 from functools import cache
 from pathlib import Path

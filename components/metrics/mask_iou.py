@@ -1,7 +1,5 @@
 """How well the predicted foreground mask matches the true one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

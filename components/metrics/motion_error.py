@@ -1,7 +1,5 @@
 """How well points move with the annotated keypoints from frame to frame."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise

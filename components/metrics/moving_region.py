@@ -1,7 +1,5 @@
 """Reconstruction error on the moving region; needs no annotation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

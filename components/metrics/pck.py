@@ -1,7 +1,5 @@
 """The percentage of correct keypoints."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Peak signal-to-noise ratio of renders and of predicted frames."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Linear regression from landmarks to annotated keypoints, the standard unsupervised protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from itertools import chain

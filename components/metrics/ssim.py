@@ -1,7 +1,5 @@
 """Structural similarity of renders and of predicted frames."""
 
-from __future__ import annotations
-
 from torch import Tensor
 
 from components.metrics._base import ImageScore

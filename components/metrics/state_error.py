@@ -1,7 +1,5 @@
 """Distance of forecast landmarks from those of the true frames."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from components.metrics._base import (

@@ -1,7 +1,5 @@
 """How the background moves between two images: one affine map for all of it."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import torch

@@ -1,7 +1,5 @@
 """The motion of each part of a person, from the joints alone."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import torch

@@ -1,7 +1,5 @@
 """The first order motion model's dense motion: local affine motions and their pixel weights."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

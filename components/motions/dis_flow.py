@@ -1,7 +1,5 @@
 """Optical flow without weights: OpenCV's dense inverse search."""
 
-from __future__ import annotations
-
 import numpy as np
 import torch
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """FAb-Net's motion: one network turns two embeddings into a warp."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """Motion in layers that are ordered in depth, so that one limb can pass in front of another."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Monkey-Net's dense motion: each pixel combines the landmarks' shifts and corrects them."""
 
-from __future__ import annotations
-
 from typing import Literal, cast
 
 import torch

@@ -1,7 +1,5 @@
 """Motion that takes each region of the subject to its new ellipse; it has no parameters."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

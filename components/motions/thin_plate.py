@@ -1,7 +1,5 @@
 """TPSM's dense motion: thin-plate splines through sets of landmarks, and their pixel weights."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

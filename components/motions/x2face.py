@@ -1,7 +1,5 @@
 """X2Face's motion: from the source to a canonical pose, and from there to the driving one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

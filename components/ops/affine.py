@@ -1,7 +1,5 @@
 """2D affine maps of landmarks and backgrounds, in float32 even under autocast."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -4,8 +4,6 @@ Scores are not probabilities of being correct, and a threshold for one model doe
 another. 0 is reserved for points that were not detected, as usual in keypoint tables.
 """
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -1,7 +1,5 @@
 """The order of landmarks in a mirror image; datasets need it without torch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

@@ -1,7 +1,5 @@
 """Left-right flips of landmarks: the swapped order, and flip correction against a reference."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -4,8 +4,6 @@ Legend: B batch, K points, h w size of the field. A displacement is (x, y) in no
 coordinates.
 """
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

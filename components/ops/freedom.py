@@ -1,7 +1,5 @@
 """How much a network may change a picture that it warps."""
 
-from __future__ import annotations
-
 from torch import Tensor
 
 from components.ops.grid import at_least_float32

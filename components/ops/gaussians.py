@@ -3,8 +3,6 @@
 Legend: B batch, K landmarks, h w size of the input maps, H W size of the rendered maps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Coordinate grids; the only file that creates them."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import torch

@@ -8,8 +8,6 @@
 Legend: B batch, T time, K landmarks, S state dimensions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

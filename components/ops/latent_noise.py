@@ -1,7 +1,5 @@
 """Latent variables of stochastic video prediction: KL divergence and fixed noise."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

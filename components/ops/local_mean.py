@@ -1,7 +1,5 @@
 """The mean position of a heatmap within a window."""
 
-from __future__ import annotations
-
 import math
 
 import torch

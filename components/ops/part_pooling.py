@@ -1,7 +1,5 @@
 """Appearance vectors of parts: pooled from one image's maps, spread over another's."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import torch

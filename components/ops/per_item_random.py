@@ -1,7 +1,5 @@
 """Random numbers per item: an item's draws depend on its own seed, not on its batch."""
 
-from __future__ import annotations
-
 import numpy as np
 import torch
 from torch import Tensor

@@ -1,7 +1,5 @@
 """Convert between pixel and normalized coordinates, for numbers, arrays and tensors."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

@@ -3,8 +3,6 @@
 Legend: B batch, K landmarks, h w size of the maps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Doubling a batch, for the transforms that use each item twice."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from typing import Any

@@ -3,8 +3,6 @@
 Legend: B batch, K points, E edges, H W map size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

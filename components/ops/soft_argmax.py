@@ -1,7 +1,5 @@
 """Soft-argmax: differentiable coordinates from heatmaps."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -4,8 +4,6 @@ A spline maps a point z of the *warped* image to the corresponding point of the 
 T(z) = A (z, 1) + sum_n w_n U(|z - c_n|).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Literal

@@ -1,7 +1,5 @@
 """Sampling images at coordinates; the only file that calls ``grid_sample``."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor

@@ -1,7 +1,5 @@
 """A person as joints, cut-out body parts and a background, which can be drawn in any pose."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar

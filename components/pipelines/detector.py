@@ -1,7 +1,5 @@
 """Keypoint detectors trained on known warps, without a decoder."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The model of ``keypoint-zoo fit``: two detectors, a pose prior and calibrated scores."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Any

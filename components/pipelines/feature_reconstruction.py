@@ -1,7 +1,5 @@
 """Discover landmarks in single images by reconstructing pretrained features from them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """Train a keypoint head together with the later layers of its pretrained backbone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import nn

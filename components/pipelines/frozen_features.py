@@ -1,7 +1,5 @@
 """Train a keypoint head on features that a frozen backbone computes once for each view."""
 
-from __future__ import annotations
-
 import math
 import zlib
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Train a detector of the animals in whole frames."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import cast
 

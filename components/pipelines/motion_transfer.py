@@ -1,7 +1,5 @@
 """Motion transfer: warp the source image as its landmarks move, then inpaint it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cached_property

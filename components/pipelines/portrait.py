@@ -1,16 +1,14 @@
 """Animate a portrait without training: match it to a clip's face, and follow that by its flow."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 from typing import Any
 
 import torch
 from torch import Tensor
+from torch.compiler import is_exporting
 
 from components.base_pipeline import BasePipeline
-from components.ops.backend.tracing import is_exporting
 from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.animation import RenderingMixin

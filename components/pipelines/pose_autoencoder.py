@@ -1,7 +1,5 @@
 """Pre-training of KeypointGAN's regressor: rasterize a prior pose and regress its landmarks."""
 
-from __future__ import annotations
-
 from torch import nn
 
 from components.rendering.select_limbs import select_limbs

@@ -1,7 +1,5 @@
 """Discover landmarks that describe a pose, and keep the skeleton that joins them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -3,8 +3,6 @@
 KeypointGAN, the factorized model and every row of their ablations are configs of this file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Named keypoints as an affine function of the landmarks that another model has discovered."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """One small network that finds, masks and poses the subject that its teachers have shown it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import fields, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Monkey-Net's predictor, the LSTM's baseline: a GRU that receives zeros after the context."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """SVG-LP's predictor: stochastic steps with a learned prior over their latent vectors."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """The factorized model's predictor of landmark states: an LSTM that predicts their changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """A perceptron that continues the motion of named joints, from the poses that a detector found."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """An LSTM that continues the landmarks' motion, wherever the subject is and however large."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

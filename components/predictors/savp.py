@@ -1,7 +1,5 @@
 """SAVP's generator: each frame is the last one, warped by predicted kernels, plus new pixels."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """SVG: encode frames to vectors, predict the next vectors, and decode them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

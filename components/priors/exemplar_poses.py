@@ -1,7 +1,5 @@
 """A pose prior for heatmaps: all keypoints must fit one labelled pose, at some rotation."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

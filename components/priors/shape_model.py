@@ -4,8 +4,6 @@ Letters: N images with K landmarks each, and P poses with J keypoints each. Pose
 float64, in units in which the diagonal of the subject's box is about 2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """KeypointGAN's pose prior: predicted pose images must look like drawings of unpaired poses."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.layers.image_pool import ImagePool

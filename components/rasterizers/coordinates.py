@@ -1,7 +1,5 @@
 """Pass landmark coordinates to the decoder as a vector, without drawing them."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from registry.contract import Landmarks

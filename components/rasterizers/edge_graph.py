@@ -1,7 +1,5 @@
 """AutoLink's edges: every pair of landmarks is a line of learned strength."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import torch

@@ -1,7 +1,5 @@
 """One map per landmark, shaped by its covariance."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """BKinD's drawn pose: wide Gaussians in small maps, narrow ones in large maps."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

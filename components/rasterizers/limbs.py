@@ -1,7 +1,5 @@
 """A skeleton in which each joint and each limb has a map of its own."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """A few learned masks, such as those of skin, hair and shirt, drawn from the landmarks alone."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 

@@ -1,7 +1,5 @@
 """Zhang et al.'s decoder input: soft assignments of pixels to landmarks and background."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The outline of the subject, as one map."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 
 from components.ops.gaussians import circular, draw_gaussians

@@ -1,7 +1,5 @@
 """KeypointGAN's beta: draws the skeleton of a set of keypoints, differentiably."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

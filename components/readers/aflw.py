@@ -1,7 +1,5 @@
 """AFLW as IMM uses it: cropped faces, with five points."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

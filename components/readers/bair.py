@@ -4,8 +4,6 @@ Its TFRecord files are read without TensorFlow. A record is its length (8 bytes,
 checksum of the length, the data (a protocol buffer), and their checksum; both are masked CRC-32C.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from functools import partial

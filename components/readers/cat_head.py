@@ -1,7 +1,5 @@
 """Cat Head: photographs of cats with nine points on the head."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

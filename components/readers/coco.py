@@ -1,7 +1,5 @@
 """COCO keypoints: people or animals in photographs, each cropped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from components.data.formats.detect_format import find_export, read_labels

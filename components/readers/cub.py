@@ -1,7 +1,5 @@
 """CUB-200-2011: photographs of birds, each with a box and 15 parts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path, PurePosixPath

@@ -1,7 +1,5 @@
 """A project of DeepLabCut: its videos for training, and its labelled frames for evaluation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Fashion videos: a woman turns in front of a white wall."""
 
-from __future__ import annotations
-
 from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
 from registry.raw import About
 from registry.roles import READERS

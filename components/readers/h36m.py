@@ -1,7 +1,5 @@
 """Human3.6M as its site distributes it: videos, 2D poses and boxes by subject."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """300-W: faces in the wild with 68 points, from five collections."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Any folder of photographs, or of clips as folders of frames, without cropping."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

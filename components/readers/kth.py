@@ -1,7 +1,5 @@
 """KTH actions: grey videos of 25 persons, cut to the ranges in which the person is visible."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Leeds Sports Pose: photographs of athletes with 14 joints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """MGIF: animated GIFs of running animals."""
 
-from __future__ import annotations
-
 from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
 from registry.raw import About
 from registry.roles import READERS

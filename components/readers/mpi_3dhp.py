@@ -1,7 +1,5 @@
 """MPI-INF-3DHP: poses of the training sequences as a prior, and the annotated test frames."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial

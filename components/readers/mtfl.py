@@ -1,7 +1,5 @@
 """MTFL: photographs of faces with five points; its test part is the AFLW of the papers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from functools import partial

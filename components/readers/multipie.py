@@ -1,7 +1,5 @@
 """Multi-PIE: the landmarks of faces seen from the front, as a prior."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """UvA-NEMO: faces that begin to smile."""
 
-from __future__ import annotations
-
 from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
 from registry.raw import About
 from registry.roles import READERS

@@ -1,7 +1,5 @@
 """Penn Action: sports videos as frames, with 13 joints and a box of the person."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """SLEAP: each animal of a project or analysis file, cropped around its own keypoints."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Tai-Chi-HD: people practising Tai Chi, filmed from far."""
 
-from __future__ import annotations
-
 from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
 from registry.raw import About
 from registry.roles import READERS

@@ -1,7 +1,5 @@
 """Tai-Chi of MoCoGAN: people practising Tai Chi, at 64 pixels."""
 
-from __future__ import annotations
-
 from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
 from registry.raw import About
 from registry.roles import READERS

@@ -1,7 +1,5 @@
 """Your own recordings, with a crop that follows each subject."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """VoxCeleb1: faces of celebrities in interviews, as FOMM cuts them or as frames of the release."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

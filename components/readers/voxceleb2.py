@@ -1,7 +1,5 @@
 """VoxCeleb2: a million short videos of faces."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """YOLO pose datasets of Ultralytics, Roboflow, CVAT and Label Studio: each instance is cropped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """All ways to draw, derived from the two methods of ``registry.protocols.Renders``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """The background of a forecast, from the frames that precede it."""
 
-from __future__ import annotations
-
 import math
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Which layers a pipeline draws, and whether it finds its subject by itself."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from registry.optional_methods import find_method

@@ -1,7 +1,5 @@
 """Relative motion transfer: the source's landmarks move as those of the driving frames do."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

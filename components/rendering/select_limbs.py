@@ -1,7 +1,5 @@
 """Select the limbs to draw and export by their strengths."""
 
-from __future__ import annotations
-
 from torch import Tensor
 
 MIN_RELATIVE_STRENGTH = 0.5  # of the strongest limb's strength; weaker ones are not shown

@@ -3,8 +3,6 @@
 Costs and evidence are in nats: natural logarithms of ratios of probabilities.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import combinations, groupby, pairwise

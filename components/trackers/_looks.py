@@ -1,7 +1,5 @@
 """Learn from a recording what its animals look like, and test whether that tells them apart."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

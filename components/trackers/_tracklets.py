@@ -3,8 +3,6 @@
 Distances are in body lengths, and a position is the complex number x + iy.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any

@@ -3,8 +3,6 @@
 Distances are in body lengths, and evidence is in nats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import combinations

@@ -1,7 +1,5 @@
 """A tracker that links instances by their poses and their motion."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reconstruct an image's pretrained features from its drawn landmarks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

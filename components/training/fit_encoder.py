@@ -1,7 +1,5 @@
 """Fit parts to training images, or to the poses of a prior, before the first step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any

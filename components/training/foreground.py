@@ -1,7 +1,5 @@
 """Where the subject of a training image is: by its finder's mask, or else by a subtraction."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import torch

@@ -1,7 +1,5 @@
 """Training a critic and its generator in one backward pass."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Divide a pipeline's parameters into the groups of its optimizer."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

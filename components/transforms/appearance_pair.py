@@ -1,7 +1,5 @@
 """Colour jitter that separates appearance from shape: one draw for pose, one for appearance."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from torch import Tensor

@@ -1,7 +1,5 @@
 """Use each pair of images twice: once in each direction."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -1,7 +1,5 @@
 """Weights of pixels for photographs whose subject is in the middle."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

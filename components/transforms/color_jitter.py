@@ -1,7 +1,5 @@
 """Colour jitter of the image the pose is read from, so that the pose cannot carry appearance."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import torch

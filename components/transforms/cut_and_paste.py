@@ -1,7 +1,5 @@
 """Cut the subject out of a pair of frames, and vary its place, size, colours and background."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import torch

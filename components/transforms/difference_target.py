@@ -1,7 +1,5 @@
 """BKinD's target: where two frames differ, so that only the moving region must be reconstructed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

@@ -1,7 +1,5 @@
 """IMM's loss mask: pixels near the border of an image do not count."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

@@ -1,7 +1,5 @@
 """Flips of an image pair: source and driving exchanged, or both mirrored."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

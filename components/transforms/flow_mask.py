@@ -1,7 +1,5 @@
 """Mark what moves between two frames of a static camera."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from torch import Tensor

@@ -1,7 +1,5 @@
 """Changes of exposure, light and camera that leave every pixel in its place."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import torch

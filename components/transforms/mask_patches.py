@@ -1,7 +1,5 @@
 """AutoLink's task: most of the source is masked, so the structure must come from the pose."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Literal
 

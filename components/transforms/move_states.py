@@ -1,7 +1,5 @@
 """Vary the size, build and place of a subject's landmarks, and let it enter from the side."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """A second animal beside the labelled one, so that a network learns to ignore neighbours."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Give each colour of an image another one, so that a few subjects look like many."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

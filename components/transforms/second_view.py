@@ -1,7 +1,5 @@
 """A second view of the driving image, for losses that make landmarks follow a known warp."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The factorized model's "temp, tps": sources are a warp of the target and another frame."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

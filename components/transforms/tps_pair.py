@@ -1,7 +1,5 @@
 """Thin-plate warps of an image pair: two warps of one image, or one warp of both."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

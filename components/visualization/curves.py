@@ -1,7 +1,5 @@
 """Plot losses and scores as curves on a logarithmic scale."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 

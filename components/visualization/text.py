@@ -1,7 +1,5 @@
 """Draw text and titles with OpenCV."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 

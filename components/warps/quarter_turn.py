@@ -1,7 +1,5 @@
 """Sampler of rotations by 90, 180 or 270 degrees."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -1,7 +1,5 @@
 """Sampler of similarity transforms: rotation, scale and translation."""
 
-from __future__ import annotations
-
 import math
 
 import torch

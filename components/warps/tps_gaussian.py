@@ -1,7 +1,5 @@
 """Thin-plate sampler of IMM and KeypointGAN: Gaussian affine part and Gaussian coefficients."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Thin-plate sampler of FOMM: L1 kernel, the same coefficient for x and y."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

@@ -1,7 +1,5 @@
 """Thin-plate sampler of Zhang et al.: a grid of points moved a little, then a similarity."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Thin-plate sampler of Lorenz et al.: eight control points, a spline solved through them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import torch

@@ -1,7 +1,5 @@
 """Thin-plate sampler of the factorized model: control points rotated, stretched, then shifted."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Sampler of a random zoom about a random point, within the limits of the image."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

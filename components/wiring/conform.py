@@ -1,7 +1,5 @@
 """Bring a drawn pose and an appearance into the form that a part reads; nothing here is learned."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 
@@ -140,7 +138,7 @@ def _draws_size_of(image: Tensor, decoder: nn.Module, inputs: Inputs) -> bool:
     try:
         with torch.no_grad(), torch.random.fork_rng([image.device] if image.is_cuda else []):
             return bool(decoder.eval()(*item).shape[2:] == image.shape[2:])
-    except (AssertionError, RuntimeError, ValueError):
+    except AssertionError, RuntimeError, ValueError:
         return False
     finally:
         torch.clear_autocast_cache()  # it now holds weights that were cast without gradients

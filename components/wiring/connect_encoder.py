@@ -1,7 +1,5 @@
 """Make a pipeline's encoder give what its bottleneck reads, with ``encoders/head`` if need be."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import cycle, islice

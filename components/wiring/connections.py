@@ -1,7 +1,5 @@
 """The steps that the ``connect_parts`` of several pipelines share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 A config gets the same effect, with ``encoders/head``, by naming the backbone as its encoder.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import cast
 

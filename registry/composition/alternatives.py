@@ -1,7 +1,5 @@
 """Find the parts that fit a slot of a config, and two parts that do not fit each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -87,6 +85,6 @@ def find_misfit(
             connect(make_draft(cfg, image_size, model=model))
     except MisfitError as misfit:
         return misfit
-    except (Exception, SystemExit):  # no matter of two parts; the trial step reports it
+    except Exception, SystemExit:  # no matter of two parts; the trial step reports it
         return None
     return None

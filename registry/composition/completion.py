@@ -1,7 +1,5 @@
 """Complete the sizes of a config's model, unless it runs as it is written."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -107,7 +105,7 @@ def _complete(draft: Draft, former_count: int) -> tuple[Draft, int]:
         return replace(kept, failure=format_error(error)), 0
     try:
         return changed, _count(run_model(changed))
-    except (Exception, SystemExit):  # the trial step meets the same error, on real data
+    except Exception, SystemExit:  # the trial step meets the same error, on real data
         return (changed if was_incomplete else draft), 0
 
 
@@ -200,7 +198,7 @@ def can_run(draft: Draft) -> bool:
         with without_trace():
             connect(draft)
             run_model(draft)
-    except (Exception, SystemExit):
+    except Exception, SystemExit:
         return False
     return True
 

@@ -1,8 +1,5 @@
 """A config whose sizes are being worked out: what may change in it, and what has."""
 
-from __future__ import annotations
-
-import inspect
 import json
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
@@ -14,6 +11,7 @@ from registry.composition.inferences import Inference, inference
 from registry.composition.misfit import find_parts, get_node
 from registry.image_size import ImageSize
 from registry.ports import get_connector, get_ports, get_static_method
+from registry.signatures import read_signature
 
 REQUIRED = Parameter.empty
 
@@ -58,7 +56,7 @@ class Draft:
 
     def get_arguments(self, path: str) -> dict[str, Any]:
         """Return the arguments of a part with its defaults; a missing one is ``REQUIRED``."""
-        parameters = inspect.signature(self.get_class(path)).parameters.values()
+        parameters = read_signature(self.get_class(path)).parameters.values()
         named = [p for p in parameters if p.kind not in (p.VAR_KEYWORD, p.VAR_POSITIONAL)]
         return {**{p.name: p.default for p in named}, **get_node(self.cfg, path)}
 

@@ -1,7 +1,5 @@
 """Warnings of frozen parts whose weights cannot be right, since training will not correct them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """What was worked out for a config, which holds it twice: as data, and as lines for the user."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

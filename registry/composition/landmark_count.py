@@ -1,7 +1,5 @@
 """The number of landmarks that a config states, and whether its model finds that many."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The error for two parts that cannot fit."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Name the part of a config that holds a module or a parameter, or in which an error arose."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the trial step asks of a pipeline that a user has written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any

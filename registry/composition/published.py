@@ -1,7 +1,5 @@
 """A model as it is loaded or published: without the parts that only training uses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -38,7 +36,7 @@ def infer_as_published(pipeline: Any, batch: Batch) -> Outputs:
     try:
         with use_fixed_random_numbers():  # a package is verified by repeating this call
             outputs: Outputs = pipeline.infer(batch)
-    except (AssertionError, AttributeError, TypeError):  # the ways to fail on None
+    except AssertionError, AttributeError, TypeError:  # the ways to fail on None
         if not lacks_training_parts(pipeline):
             raise
         outputs = pipeline.predict(batch.driving)

@@ -1,7 +1,5 @@
 """Pass an example through the parts of a pipeline, and size each part for what it is offered."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass

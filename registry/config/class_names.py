@@ -1,7 +1,5 @@
 """Components that a config names by their class, as mmengine's configs do."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any

@@ -26,8 +26,6 @@ The file may be the config of another method (``--data keypointgan_h36m``). The 
   learns from labels keeps its own data unless the file sets ``data.annotated``.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Tell what the user wrote, in a child or in options, from what a config has only inherited."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Read a config as plain values: a Python or YAML file, or a saved ``config.json``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -81,7 +79,7 @@ def _is_note(key: Any, value: Any) -> bool:
     """Return whether an item is a dict but no section, which ``json`` can save, if loosely."""
     try:
         check_json_types({key: json.loads(json.dumps(value), parse_constant=str)})
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         return False
     return key not in MERGED_KEYS and isinstance(value, Mapping)
 

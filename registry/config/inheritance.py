@@ -4,8 +4,6 @@ mmengine executes each file and merges it into its bases. One thing is added: a 
 child or an option sets also changes the places where the bases use it.
 """
 
-from __future__ import annotations
-
 import ast
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -211,7 +209,7 @@ def without_merge_marks(node: Any) -> Any:
 def _base_names(node: Assignment | None, path: Path) -> list[str]:
     try:
         names = ast.literal_eval(node.value) if node and node.value else []
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         names = None
     names = [names] if isinstance(names, str) else names
     if not isinstance(names, (list, tuple)) or not all(isinstance(name, str) for name in names):

@@ -1,7 +1,5 @@
 """Find and resolve the init configs: those that ``train.init`` names, which are trained first."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -17,8 +17,6 @@ An option that makes a shared setting differ is an error. ``origins.NAME.KEY`` s
 init config NAME only, and takes precedence.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Keep ``train.init`` usable after a swap: the init config follows, or its weights are left out."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """The image size of a run, shared by its datasets and the parts that draw."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any

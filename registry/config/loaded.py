@@ -1,13 +1,11 @@
 """A loaded config, which remembers its file so that a program can still change its variables."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, SupportsIndex, TypeAlias
+from typing import Any, SupportsIndex
 
 import yaml
 from mmengine.config import Config
@@ -16,7 +14,7 @@ from registry.config.inheritance import MERGED_KEYS
 from registry.config.locations import locate_config
 from registry.type_aliases import PathLike
 
-ConfigRef: TypeAlias = PathLike | Mapping[str, Any] | Config
+type ConfigRef = PathLike | Mapping[str, Any] | Config
 _ABSENT = object()
 CHECKPOINT_PROTOCOL = 2  # of pickle, which torch.save uses
 

@@ -6,8 +6,6 @@ An unknown key or a value of the wrong type is an error that names its path. ``i
 the command line changes every use of that variable.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from copy import deepcopy

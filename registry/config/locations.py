@@ -1,7 +1,5 @@
 """Find config files by name or path."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

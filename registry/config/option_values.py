@@ -1,7 +1,5 @@
 """The value of a ``KEY=VALUE`` option: mmengine's lists without quotes, and Python's literals."""
 
-from __future__ import annotations
-
 import ast
 from contextlib import suppress
 from typing import Any

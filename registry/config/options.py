@@ -1,7 +1,5 @@
 """Parse ``--cfg-options`` and apply dotted keys to a config; unknown keys are errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 from difflib import get_close_matches

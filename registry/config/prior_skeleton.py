@@ -1,7 +1,5 @@
 """``keypoint_names = "prior"``: a config takes its keypoints and limbs from ``data.prior``."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
@@ -41,7 +39,7 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # the run itself will give these
             prior = build(cfg["data"]["prior"], "data.prior", "datasets")
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         return []
 
     names = list(prior.keypoint_names)

@@ -4,8 +4,6 @@ Some say what a key of ``train`` says too. Of the two, the one that a child or a
 holds; to name both in one file is an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from copy import deepcopy

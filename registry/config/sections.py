@@ -1,7 +1,5 @@
 """The sections of a config as dataclasses, and their validation."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Decide whether the sizes of a loaded config must be worked out, and which of them may change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """The text of a config file: Python and YAML as a syntax tree, and JSON as plain values."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

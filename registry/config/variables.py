@@ -1,7 +1,5 @@
 """Make a variable keep the value that an option or a child gives it, however a file assigns it."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Mapping, Sequence
 from copy import copy

@@ -5,8 +5,6 @@ pixels. Each image therefore has a key, made of its item's stored pixels and of 
 to them. Equal keys mean equal pixels, within one process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from functools import cached_property
 from typing import Any

@@ -1,7 +1,5 @@
 """Digests of the files that a run's datasets read, which show whether its data have changed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -50,6 +48,6 @@ def check_finished_run(cfg: Mapping[str, Any], folder: Path, advice: str) -> Non
     if read_record(folder).get("inputs"):
         try:
             inputs = digest_training_data(LazyDatasets(parse_section(cfg, "data")), folder)
-        except (ConfigError, OSError):  # a finished run is of use without its data
+        except ConfigError, OSError:  # a finished run is of use without its data
             return
         check_unchanged(folder, inputs, advice)

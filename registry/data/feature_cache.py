@@ -17,8 +17,6 @@ not. Nothing is stored or read if the variable is ``off``, or on a CUDA device, 
 while the host copies and hashes the images and reads their files. The features are the same.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

@@ -1,7 +1,5 @@
 """Keep a finder's masks away from datasets and transforms that would leave them misplaced."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, cast
 

@@ -4,8 +4,6 @@ Sample n of a run is item n mod len of epoch n // len, in that epoch's order and
 generator of its own. So results do not depend on workers, ranks or where a run was resumed.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

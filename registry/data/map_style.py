@@ -1,7 +1,5 @@
 """The base of the built-in datasets, by which they go into a plain ``DataLoader``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

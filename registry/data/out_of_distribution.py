@@ -4,8 +4,6 @@ A few statistics of some images of ``data.train``, without augmentation, are sto
 a run in ``usual.json``, by a package in its config.json.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator, Mapping, Sequence

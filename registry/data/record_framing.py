@@ -1,7 +1,5 @@
 """Find out how the frames of a run are made, and which of its datasets make them otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """A few images of a dataset, on which a network in a lower precision is checked."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

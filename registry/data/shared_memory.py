@@ -1,7 +1,5 @@
 """How many loader processes fit the shared memory, of which Docker gives a container 64 MB."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Check that a dataset's values have the ranges that the loader assumes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Metrics for several instances per frame: matching, OKS precision and identity switches."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Pair the keypoints of a model and of datasets by their names, since tools order them freely."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any

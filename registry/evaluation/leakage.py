@@ -1,7 +1,5 @@
 """Detect test frames and poses that also occur in the data a model was trained or fitted on."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping
@@ -129,7 +127,7 @@ class LeakageDetector:
         """Return a dataset of the config; None if it is generated, or its files are not here."""
         try:
             dataset = self.datasets(name)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return None if getattr(unwrap_dataset(dataset), "generated", False) else dataset
 

@@ -1,7 +1,5 @@
 """The rows of an evaluation as a text table, or as a short summary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@
 from that of a running one, and most libraries that write hide that the disk is full.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import json

@@ -4,8 +4,6 @@ The file is torch's zip file. Its comment holds a digest of all bytes before the
 every load checks. Files without a comment rely on the zip's CRCs.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random
@@ -198,7 +196,7 @@ def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
             torch.Generator().set_state(states[0])
             np.random.RandomState().set_state(states[2])
             random.Random().setstate(states[3])
-        except (TypeError, ValueError, KeyError, RuntimeError, OverflowError, AttributeError):
+        except TypeError, ValueError, KeyError, RuntimeError, OverflowError, AttributeError:
             yield f"the states of the random generators of process {rank} are not valid"
 
 

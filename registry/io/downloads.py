@@ -1,7 +1,5 @@
 """Downloads of pretrained weights that fail soon, and clearly, when the host is unreachable."""
 
-from __future__ import annotations
-
 import textwrap
 import threading
 from collections.abc import Callable
@@ -9,7 +7,7 @@ from concurrent.futures import Future, wait
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -21,12 +19,12 @@ from registry.io.hub_models import download_command
 from registry.legacy_weights import is_legacy_file
 from registry.runtime.progress import write_line
 
-T = TypeVar("T")
-
 STALL_SECONDS = 20.0  # without a received byte; then a host counts as unreachable
 
 
-def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] = lambda: 0) -> T:
+def call_with_timeout[T](
+    function: Callable[[], T], progress: Callable[[], object] = lambda: 0
+) -> T:
     """Call a function that may wait for the network forever, and return its result.
 
     A socket timeout is not enough: torch.hub accepts none, it applies to each address of a host in

@@ -1,7 +1,5 @@
 """Read third-party weight files safely: ``torch.save`` files of any version, and safetensors."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -9,8 +9,6 @@
 4. One bad input does not cost the others: :class:`LeftOut`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os
@@ -283,7 +281,7 @@ class LeftOut:
         """
         try:
             yield
-        except (WriteError, MissingWeightsError):
+        except WriteError, MissingWeightsError:
             raise
         except self.kinds as error:
             traceback.clear_frames(error.__traceback__)  # they may hold frames of a video

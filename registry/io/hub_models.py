@@ -1,7 +1,5 @@
 """The pretrained networks that the library takes from the Hugging Face Hub, and their commits."""
 
-from __future__ import annotations
-
 WEIGHTS_FILE, CONFIG_FILE = "model.safetensors", "config.json"
 # A name without a revision means this commit. The client's cache knows ``main`` only if a download
 # has asked for it by that name, and ``main`` may move away from what packages refer to.

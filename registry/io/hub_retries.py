@@ -5,21 +5,18 @@ requests that describe, create or tag a repository, nor a commit. Its ``retry_on
 size of a file waits minutes for a host that does not answer.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import time
 from collections import Counter
 from collections.abc import Callable, Container, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from huggingface_hub import constants
 from huggingface_hub import errors as hf_errors
 from huggingface_hub.utils import get_session, parse_ratelimit_headers  # type: ignore[attr-defined]
 
 log = logging.getLogger("keypoint_zoo")
-T = TypeVar("T")
 
 # The statuses that the client takes for transient, and its waits in seconds.
 TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
@@ -30,7 +27,7 @@ CONNECTION_ERRORS = {"NetworkError", "RemoteProtocolError"}
 MAX_WAIT_S = 600  # the Hub's rate limits have windows of five minutes
 
 
-def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT_STATUSES) -> T:
+def with_retries[T](call: Callable[[], T], statuses: Container[int] = TRANSIENT_STATUSES) -> T:
     """Call the client, and repeat the call while the Hub is busy or limits the request rate.
 
     Which requests the client retries depends on its version. Its attempts are counted too, so the
@@ -63,7 +60,7 @@ def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT_STA
     return call()
 
 
-def with_reconnects(call: Callable[[], T]) -> T:
+def with_reconnects[T](call: Callable[[], T]) -> T:
     """Call `with_retries`, and again if the connection fails or drops; for calls that only read."""
     for wait in RECONNECT_S:
         try:

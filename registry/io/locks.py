@@ -11,8 +11,6 @@ service. On such a file system, each process appends a line to the lock file, an
 is still alive holds it. That can only be told on the same machine.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import platform

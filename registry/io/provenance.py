@@ -8,8 +8,6 @@ The folder of a model keeps this record in ``made_from.json``, beside the config
 options. A folder without that file is recognised by what it holds, and its inputs are unknown.
 """
 
-from __future__ import annotations
-
 import filecmp
 import hashlib
 import json
@@ -81,7 +79,7 @@ def read_record(folder: Path) -> dict[str, Any]:
     file = folder / RECORD_FILE
     try:
         record = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else {}
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         record = None
     if not isinstance(record, dict) or not all(
         isinstance(record.get(key, {}), dict) for key in ("inputs", "outputs")

@@ -1,7 +1,5 @@
 """How a run was made. Its checkpoints hold this record, and ``record.json`` shows it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
@@ -87,7 +85,7 @@ def _read_own_file(file: Path) -> str | None:
     try:
         text = file.read_text(encoding="utf-8")
         stored = json.loads(text)
-    except (OSError, ValueError, RecursionError):
+    except OSError, ValueError, RecursionError:
         return None
     keys = {each.name for each in fields(RunRecord)} | runs.FORMER_RECORD_KEYS
     return text if isinstance(stored, dict) and OWN_KEYS <= stored.keys() <= keys else None

@@ -3,8 +3,6 @@
 A checkpoint holds only the tensors that training has changed, so no frozen part is stored twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any

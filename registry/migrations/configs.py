@@ -1,7 +1,5 @@
 """Give a stored config or architecture today's names, and the defaults that it was made with."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
@@ -102,7 +100,7 @@ def _with_motion_group(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
         groups = cfg["train"]["groups"]
         if cfg["model"]["motion"]["type"].startswith("compositors/"):
             groups = {"motion": groups["generator"], **groups}
-    except (LookupError, TypeError, AttributeError):
+    except LookupError, TypeError, AttributeError:
         return cfg
     return {**cfg, "train": {**cfg["train"], "groups": groups}}
 

@@ -6,8 +6,6 @@ stand for all earlier releases. If you add an argument whose default changes wha
 compute, enter the value that keeps them as they were.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import cache

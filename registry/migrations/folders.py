@@ -1,7 +1,5 @@
 """Read the settings that commands of earlier releases have left in their folders."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A package holds only the name of its config and the options of its run. ``former
 holds the text of each config file of 0.10.0, by its path below ``configs/``.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Mapping

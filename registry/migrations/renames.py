@@ -4,8 +4,6 @@ Every table maps an old name to the current one, and is keyed by current names. 
 rename, point the first line to the newest name, too. Never give an old name a new meaning.
 """
 
-from __future__ import annotations
-
 # Registered names.
 COMPONENTS: dict[str, str] = {
     "compositors/dense_motion": "motions/dense_motion",

@@ -1,7 +1,5 @@
 """The small files that were the record of a result of one animal before 0.11.0."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Only this module reads messages and logs. They were written by those releases, s
 changes nothing.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Read the prepared sets of earlier releases, and extend them as they were begun."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Mapping
 from typing import Any

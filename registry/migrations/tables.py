@@ -1,7 +1,5 @@
 """Tables of points that earlier releases wrote."""
 
-from __future__ import annotations
-
 import codecs
 import re
 

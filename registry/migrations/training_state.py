@@ -1,7 +1,5 @@
 """Let training go on from the optimizer and the weights that an earlier release has stored."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any

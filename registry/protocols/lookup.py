@@ -1,12 +1,8 @@
 """The protocols of each role, and their required and optional members."""
 
-from __future__ import annotations
-
-from typing import Any, TypeVar
+from typing import Any
 
 from registry.protocols import data, instances, metrics, networks, training
-
-Part = TypeVar("Part")
 
 PROTOCOLS: dict[str, tuple[type, ...]] = {
     "encoders": (networks.Encoder, networks.AppearanceEncoder),
@@ -44,7 +40,7 @@ def role_defaults(role: str) -> dict[str, Any]:
     return defaults
 
 
-def with_defaults(part: Part, protocol: type) -> Part:
+def with_defaults[Part](part: Part, protocol: type) -> Part:
     """Give an object those optional attributes of a protocol that it lacks, and return it.
 
     Registering does this for the class of a component. This function serves objects that were never

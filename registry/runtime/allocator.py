@@ -1,7 +1,5 @@
 """The memory of this process, and settings of glibc's allocator, which do nothing without it."""
 
-from __future__ import annotations
-
 import ctypes
 import sys
 from contextlib import suppress

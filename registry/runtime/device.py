@@ -1,7 +1,5 @@
 """Choose the device to compute on, and whether to compute in bfloat16 there."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Join the process group of torchrun, Slurm or MPI."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

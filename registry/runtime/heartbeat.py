@@ -1,7 +1,5 @@
 """Detect that another process of a distributed run has died or hangs."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import multiprocessing

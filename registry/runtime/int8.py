@@ -6,8 +6,6 @@ Results repeat only on one installation: other CPUs and versions of torch round 
 changes the features of a deep network by several per cent.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 
@@ -168,6 +166,6 @@ def has_int8_kernels() -> bool:
                 (Int8Linear(linear.weight, None)(tokens), linear(tokens)),
                 (Int8Conv(conv.weight, None, conv).of_floats(maps), conv(maps)),
             ]
-        except (AttributeError, RuntimeError):  # a build without oneDNN, or with other operators
+        except AttributeError, RuntimeError:  # a build without oneDNN, or with other operators
             return False
     return all(found.allclose(expected, rtol=PROBE_TOLERANCE) for found, expected in results)

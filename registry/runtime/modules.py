@@ -1,20 +1,15 @@
 """Use a caller's module for inference, in whichever wrapper and mode it comes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DataParallel, DistributedDataParallel
 
-T = TypeVar("T")
-Module = TypeVar("Module", bound=nn.Module)
 
-
-def unwrap_model(model: T) -> T:
+def unwrap_model[T](model: T) -> T:
     """Return the module within ``torch.compile`` and data parallelism; anything else as it is."""
     inner: Any = None
     if isinstance(model, (DataParallel, DistributedDataParallel)):
@@ -44,7 +39,7 @@ def eval_mode(model: nn.Module) -> Iterator[None]:
             module.training = training
 
 
-def to_channels_last(module: Module) -> Module:
+def to_channels_last[Module: nn.Module](module: Module) -> Module:
     """Convert the 4D tensors of a module in place; ``Module.to`` would fail at a ``Conv3d``."""
 
     def convert(tensor: Tensor) -> Tensor:

@@ -1,7 +1,5 @@
 """Find the network interface through which the nodes of a run reach each other."""
 
-from __future__ import annotations
-
 import socket
 import sys
 import time

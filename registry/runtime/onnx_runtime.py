@@ -1,7 +1,5 @@
 """Import ONNX Runtime without its telemetry, which official builds send to Microsoft by default."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -4,8 +4,6 @@
 A network takes part through the method ``in_precision`` of :class:`registry.protocols.Network`.
 """
 
-from __future__ import annotations
-
 import copy
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
@@ -14,7 +12,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cache
 from importlib.metadata import version
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -23,8 +21,6 @@ from registry.optional_methods import call_optional, find_method
 from registry.runtime.device import fast_bfloat16
 from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.progress import write_line
-
-Module = TypeVar("Module", bound=nn.Module)
 
 AUTO = "auto"
 EXACT = "float32"
@@ -294,7 +290,9 @@ def _ask_for_copy(network: nn.Module, precision: str) -> nn.Module | None:
     return converted if isinstance(converted, nn.Module) else None
 
 
-def replace_modules(model: Module, replace: Callable[[nn.Module], nn.Module | None]) -> Module:
+def replace_modules[Module: nn.Module](
+    model: Module, replace: Callable[[nn.Module], nn.Module | None]
+) -> Module:
     """Return a copy of a model with some other modules; it shares all the rest.
 
     Args:
@@ -315,7 +313,7 @@ def replace_modules(model: Module, replace: Callable[[nn.Module], nn.Module | No
     return clone
 
 
-def with_forward(module: Module, forward: Callable[..., Any]) -> Module:
+def with_forward[Module: nn.Module](module: Module, forward: Callable[..., Any]) -> Module:
     """Return a copy of a module that calls ``forward``; it keeps the attributes and state dict."""
     clone = copy.copy(module)
     vars(clone)["forward"] = forward

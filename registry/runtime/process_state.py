@@ -1,7 +1,5 @@
 """Settings of the whole process that training needs; the caller gets its own back afterwards."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ tqdm draws the bar. By itself it would fill a job's log with carriage returns, a
 during a long step.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
@@ -16,7 +14,7 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from importlib import import_module
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from tqdm import tqdm
 
@@ -28,7 +26,6 @@ with warnings.catch_warnings():
     warnings.filterwarnings("ignore", "IProgress not found")
     import_module("tqdm.auto")
 
-T = TypeVar("T")
 REFRESH_INTERVAL_S = 1.0  # between two updates of a bar on a terminal
 LOG_INTERVAL_S = 10.0  # between two plain lines elsewhere
 
@@ -144,7 +141,7 @@ def _terminal_width() -> int:
     """Return the width of the terminal on stderr, or 0 if it is unknown."""
     try:
         return os.get_terminal_size(sys.stderr.fileno()).columns
-    except (OSError, ValueError):  # on Windows, NUL passes for a terminal
+    except OSError, ValueError:  # on Windows, NUL passes for a terminal
         return 0
 
 
@@ -157,7 +154,7 @@ def _refresh_periodically(bar_ref: weakref.ref[ProgressBar], stop: threading.Eve
         del bar
 
 
-def progress_bar(
+def progress_bar[T](
     items: Iterable[T] | int | None,
     description: str,
     unit: str = "frames",
@@ -187,7 +184,7 @@ def progress_bar(
     return ProgressBar(items, description, unit, slow=slow, start=start)
 
 
-def track_progress(
+def track_progress[T](
     items: Iterable[T], total: int | None, description: str, unit: str = "frames"
 ) -> Iterator[T]:
     """Yield the items while a progress bar counts them.

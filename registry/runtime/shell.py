@@ -1,7 +1,5 @@
 """The commands that are printed for the user to paste, and their quoting."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The threads of a resumed run, and the devices that several threads may compute on at once."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Work other than training, shared between the processes of torchrun, Slurm or MPI."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice

@@ -1,7 +1,5 @@
 """Worker processes: how many fit the machine, and their life."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import multiprocessing
@@ -24,9 +22,7 @@ CGROUP_ROOT, OWN_CGROUP = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
 
 def count_usable_cores() -> int:
     """Return the number of logical cores on which this process may run."""
-    if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
+    return os.process_cpu_count() or 1
 
 
 def count_granted_cores() -> int:

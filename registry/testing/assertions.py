@@ -1,7 +1,5 @@
 """Assertions and tensor helpers shared by the component checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

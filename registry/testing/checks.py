@@ -9,9 +9,6 @@ component that needs other inputs has a method ``example`` that creates them. Ho
 by :func:`check_form`.
 """
 
-from __future__ import annotations
-
-import inspect
 import logging
 import re
 from collections.abc import Callable, Iterator
@@ -23,6 +20,7 @@ from torch import nn
 from registry.build import build, find_role, protocol_mismatch, registered_name, resolve
 from registry.docstrings import get_docstring
 from registry.protocols import PROTOCOLS
+from registry.signatures import read_signature
 from registry.testing.assertions import check_step, passed_steps, require
 from registry.testing.data_checks import (
     check_dataset,
@@ -134,13 +132,13 @@ def find_style_problems(name: str, cls: Any) -> Iterator[str]:
     if _is_built_in(name) and cls.__module__ != (module := f"components.{role}.{base_name}"):
         yield f"it is in {cls.__module__}, not in {module}"
     has_constructor = cls.__init__ not in (nn.Module.__init__, object.__init__)
-    for parameter in inspect.signature(cls).parameters.values() if has_constructor else ():
+    for parameter in read_signature(cls).parameters.values() if has_constructor else ():
         if parameter.kind is not parameter.KEYWORD_ONLY:
-            yield f"argument '{parameter}' must be named and keyword-only; put a * before it"
+            yield f"argument '{parameter.name}' must be named and keyword-only; put a * before it"
         # Numbers or names by name, such as Mapping[str, float], are no config.
         config = r"\b([Dd]ict|\w*Mapping|Config(Dict)?)\b(?!\[str, (float|int|str)\b)"
         if re.search(config, str(parameter.annotation)):
-            yield f"argument '{parameter}' is a config; take finished parts and numbers"
+            yield f"argument '{parameter.name}' is a config; take finished parts and numbers"
     doc = get_docstring(cls)
     summary = " ".join(doc.split("\n\n")[0].split())
     if not summary.endswith(".") or re.search(r"[.!?] [A-Z]", summary):

@@ -1,7 +1,5 @@
 """Checks of datasets, readers, transforms, warps and metrics."""
 
-from __future__ import annotations
-
 import json
 import math
 from dataclasses import replace

@@ -1,8 +1,5 @@
 """Example inputs for every role, for :func:`registry.check`."""
 
-from __future__ import annotations
-
-import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -22,6 +19,7 @@ from registry.contract import (
     Pose,
 )
 from registry.image_size import as_pair
+from registry.signatures import read_signature
 
 BATCH_SIZE = 3
 CLIP_LENGTH = 3
@@ -68,7 +66,7 @@ class Example:
     """Generates random inputs whose sizes fit one component."""
 
     def __init__(self, node: Mapping[str, Any], part: Any) -> None:
-        parameters = inspect.signature(type(part)).parameters.values()
+        parameters = read_signature(type(part)).parameters.values()
         self.node = {p.name: p.default for p in parameters if p.default is not p.empty} | {**node}
         image_size = find_entry(self.node, "image_size")
         self.height: int = as_pair(image_size or 64)[0]

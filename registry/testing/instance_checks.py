@@ -1,7 +1,5 @@
 """Checks of the components that find animals in whole frames, and that track them."""
 
-from __future__ import annotations
-
 import copy
 import tempfile
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Checks of components that are networks: outputs, gradients, saving and precision."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Mapping
 from dataclasses import fields, replace

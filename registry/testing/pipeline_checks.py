@@ -1,7 +1,5 @@
 """Checks of a pipeline: what its training, its scores and the commands will ask of it."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import fields
 from typing import Any

@@ -1,7 +1,5 @@
 """Load the weights that ``train.init`` names into the parts of a model."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress

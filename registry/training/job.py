@@ -1,7 +1,5 @@
 """One training run in one folder: its model, data and checkpoints."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Write the state of a job to its checkpoint, check a stored state, and restore it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

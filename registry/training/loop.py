@@ -1,7 +1,5 @@
 """The training loop: steps, checkpoints, and stopping cleanly on a signal."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Train one small network of ``prepare``, ``fit`` or ``distill``, or go on where it stopped."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Mapping

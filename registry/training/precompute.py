@@ -1,7 +1,5 @@
 """What a run computes once, before its first step: derived training data and frozen features."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Hashable
 from typing import Any

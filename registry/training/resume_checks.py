@@ -1,7 +1,5 @@
 """Checks that a checkpoint, or a finished run, belongs to a config."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import MISSING, fields

@@ -4,8 +4,6 @@ A command need not repeat the options that began the run, and a shipped config m
 since. So only what the user asks for anew is taken from the command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial

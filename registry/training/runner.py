@@ -1,7 +1,5 @@
 """Entry points of training: read the config, list the stages, try each once, and train each."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache

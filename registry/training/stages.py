@@ -1,7 +1,5 @@
 """The stages of a training: the init configs that are not yet trained, and then the config."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The module that is trained (pipeline and losses), and one training step."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The base class of modules that follow a schedule over the training steps."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

@@ -1,7 +1,5 @@
 """The folder of a run: naming, locking and resuming it, and loading its model."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator, Mapping

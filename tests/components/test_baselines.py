@@ -2,8 +2,6 @@
 neighbours, and hand-made clips in which a known thing moves in a known way.
 """
 
-from __future__ import annotations
-
 import cv2
 import numpy as np
 import pytest

@@ -258,9 +258,9 @@ class OverflowsInHalf(Fault):
 
 PROMISE = "Encoding with what 'fills' names"
 STYLE_FAULTS = {
-    ConfigInside: "argument 'head: dict = ()' is a config; take finished parts and numbers.",
-    Positional: "argument 'width: int = 4' must be named and keyword-only; put a * before it.",
-    AnyKeyword: "argument '**kwargs: int' must be named and keyword-only; put a * before it.",
+    ConfigInside: "argument 'head' is a config; take finished parts and numbers.",
+    Positional: "argument 'width' must be named and keyword-only; put a * before it.",
+    AnyKeyword: "argument 'kwargs' must be named and keyword-only; put a * before it.",
 }
 FAULTS = {
     InPlace: "forward changes its inputs in place.",

@@ -76,8 +76,7 @@ def test_a_run_opens_and_resumes(version, run, tmp_path, monkeypatch):
     words = ["--work-dir", run, "--resume", "--cfg-options", "train.iterations=4"]
     assert command("train", f"{run}/config.json", *words) == 0
     resumed = np.array(landmarks(zoo.load(run)))
-    # older versions of torch draw other masks for Lorenz's dropout
-    atol = 1e-2 if run == "lorenz" and torch.__version__ < "2.14" else 2e-3
+    atol = 2e-3
     if run == "low_precision":  # int8 differs between processors, and some have none
         atol = 1e-2
     np.testing.assert_allclose(resumed, expected["resumed"], atol=atol)

@@ -3,8 +3,6 @@
 The official keypoints are (row, column), its images [-1, 1].
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """BKinD against numbers of the official implementation (tests/golden/excerpt.py)."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The factorized model against numbers of the official implementation (tests/golden/excerpt.py)."""
 
-from __future__ import annotations
-
 import copy
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The first order motion model against numbers of its official code (tests/golden/excerpt.py)."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

@@ -5,8 +5,6 @@ checkpoint that TensorFlow wrote and what TensorFlow's operations make of it. It
 golden numbers: test_imm.py.
 """
 
-from __future__ import annotations
-
 import pytest
 import torch
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """KeypointGAN against numbers of the official implementation; see tests/golden/excerpt.py."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 import torch

@@ -3,8 +3,6 @@
 The official tensors have frames as a dimension of their own; here frames are a batch.
 """
 
-from __future__ import annotations
-
 import pytest
 import torch
 from torch import Tensor, nn

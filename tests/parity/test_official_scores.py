@@ -4,8 +4,6 @@ Each test does what one script does, in its own coordinates, and knows nothing o
 are those of the shipped configs, as they stand.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import lpips

@@ -3,8 +3,6 @@
 Parameter counts are sums over the layers that the papers' text names, worked out here.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

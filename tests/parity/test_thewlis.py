@@ -4,8 +4,6 @@ The file's numbers are those formulas written again in NumPy; no official code w
 points are in map cells.
 """
 
-from __future__ import annotations
-
 import pytest
 import torch
 from torch import Tensor

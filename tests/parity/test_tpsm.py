@@ -1,7 +1,5 @@
 """The thin-plate spline motion model against numbers of its official code."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -4,8 +4,6 @@ The file's numbers are those formulas written again in NumPy, not a run of the o
 points are (y, x) in [0, 1] and its maps have channels last.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

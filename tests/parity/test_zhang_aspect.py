@@ -3,8 +3,6 @@
 The unit of the official code is sqrt(height * width) pixels, along both axes.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

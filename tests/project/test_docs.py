@@ -6,8 +6,6 @@ a comment ``<!-- not run: reason -->`` is only parsed, and its config loaded. A 
 begins with ``# NAME.py`` is written to that file. Generated pages must be up to date.
 """
 
-from __future__ import annotations
-
 import ast
 import csv
 import inspect
@@ -32,6 +30,7 @@ import zoo
 from components.data.media.video_writer import write_video
 from registry.config.options import parse_options
 from registry.io.provenance import digest_files
+from registry.signatures import read_signature
 from tests.support.cases import for_each, sweep
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
@@ -407,7 +406,7 @@ def taught_names():
 
 def returned_classes():
     functions = [getattr(each, name) for each in (zoo, registry) for name in each.__all__]
-    returned = {f.__annotations__["return"] for f in functions if inspect.isfunction(f)}
+    returned = {read_signature(f).return_annotation for f in functions if inspect.isfunction(f)}
     return {name.removesuffix(" | None") for name in returned}
 
 

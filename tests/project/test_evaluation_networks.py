@@ -1,7 +1,5 @@
 """The judges of examples/judges.py, with weights of the right format but no training."""
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 

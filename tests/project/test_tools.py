@@ -1,7 +1,5 @@
 """The commands a user types, end to end on a tiny config: what they print, write and refuse."""
 
-from __future__ import annotations
-
 import csv
 import json
 import os

@@ -1,7 +1,5 @@
 """A part in the wrong place is refused when the config is built, with the place and what to do."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import reduce
 

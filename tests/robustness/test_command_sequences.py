@@ -172,7 +172,7 @@ class Proofreading:
     def swap(self):
         try:
             results = ResultFiles(self.TABLE)
-        except (ValueError, FileNotFoundError):  # after a kill; the message says to predict again
+        except ValueError, FileNotFoundError:  # after a kill; the message says to predict again
             return
         results.swap(0, 1, self.rng.randrange(1, 5))
         self.corrected = results.tracks.xy

@@ -4,8 +4,6 @@ A seeded fuzz of 150 of them goes through resuming, ``zoo.load`` and ``evaluate`
 refused with a :class:`ConfigError` or :class:`ZooError`, whatever its parts hold.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os
@@ -315,7 +313,7 @@ def test_150_malformed_checkpoints_load_or_are_refused(run, state, tmp_path, mon
         for use in uses:
             try:
                 use()
-            except (ConfigError, ZooError):
+            except ConfigError, ZooError:
                 outcomes["refused"] += 1
             except Exception as error:
                 raise AssertionError(f"{name}: {error!r}") from error

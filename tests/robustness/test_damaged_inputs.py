@@ -1,8 +1,6 @@
 """Damaged images and videos, and names that are not UTF-8: all that is there is used, the rest is
 said, and what was written is whole."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json
@@ -120,8 +118,7 @@ def test_a_last_frame_that_cannot_be_decoded_is_noticed(tmp_path, clips):
     content[start : start + 4] = b"\xff" * 4
     path.write_bytes(content)
     length, missing, (said,) = read(path)
-    # PyAV 17.0 also loses the frame that arrives together with the error
-    assert (length, missing) in [(LENGTH - 1, 1), (LENGTH - 2, 2)]
+    assert (length, missing) == (LENGTH - 1, 1)
     assert f"{length} of {LENGTH} frames" in said
 
 

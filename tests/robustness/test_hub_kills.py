@@ -1,7 +1,5 @@
 """SIGKILL while publishing and fetching, at every request and at random: old or new, no mixture."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

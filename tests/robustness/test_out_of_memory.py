@@ -1,7 +1,5 @@
 """A loader process that is killed, and memory that runs out: one line that says what to do."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -3,8 +3,6 @@
 Signals are sent at known places of the code, not after some time.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

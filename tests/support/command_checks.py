@@ -1,7 +1,5 @@
 """Running a command in this process, and checking how it refuses input."""
 
-from __future__ import annotations
-
 import runpy
 import subprocess
 import sys

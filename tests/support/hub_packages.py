@@ -1,7 +1,5 @@
 """Packages on the loopback Hub."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

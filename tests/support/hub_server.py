@@ -4,8 +4,6 @@ Big files are answered with a redirect to ``localhost``, which for the client is
 than ``127.0.0.1``, as on the real Hub. Clients that use Xet get them from ``hub_xet`` instead.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib

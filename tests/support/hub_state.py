@@ -4,8 +4,6 @@ Contents are files in a folder, named by their hashes; what a repository is at e
 in memory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -4,8 +4,6 @@ The process imports zoo and client once. Calls that are to be killed run in fork
 start within milliseconds.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os

@@ -4,8 +4,6 @@ Every access token gets a folder of its own, so that no two processes open the s
 runs in a subprocess, because it starts threads and writes logs into the user's home folder.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

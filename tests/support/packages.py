@@ -1,7 +1,5 @@
 """Complete, tiny, valid packages, written without torch."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import struct

@@ -1,7 +1,5 @@
 """Real pretrained weights for tests: from the Hub or its cache, or else the test is skipped."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

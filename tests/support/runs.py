@@ -1,7 +1,5 @@
 """A tiny KeypointGAN run that training tests share: GAN, pool, augmentation, averaged weights."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

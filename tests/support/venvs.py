@@ -1,7 +1,5 @@
 """Virtual environments that borrow the running interpreter's packages: nothing is downloaded."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

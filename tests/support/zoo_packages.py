@@ -3,8 +3,6 @@
 Importing this imports no torch.
 """
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Benchmark variants of input and output: reading frames, starting up, loading packages."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Benchmark variants of whole models: training steps, landmark detection and animation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Benchmark variants of single operations: each optimized one beside a reference."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any

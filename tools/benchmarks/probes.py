@@ -4,8 +4,6 @@ Each runs in a process of its own and prints its result as JSON. The file is run
 that it also works with the code of another checkout.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import sys

@@ -1,7 +1,5 @@
 """Run Python in a fresh process on the code of a checkout, and measure what it costs."""
 
-from __future__ import annotations
-
 import math
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Training steps on request, so that another program can be timed alternately with a config."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -119,5 +117,5 @@ def handle_requests(server: StepServer, requests: Iterable[str]) -> Iterator[dic
             return
         try:
             yield handlers[command](*arguments)
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             yield {"error": f"{line.strip()!r} is not one of: info, time N, flops, peak, quit"}

@@ -1,7 +1,5 @@
 """The sections of ``tools/benchmark.py``: each compares variants with a reference."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 A machine whose speed drifts thus affects all variants alike. Compare only timings of one call.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 import weakref

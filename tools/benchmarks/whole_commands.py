@@ -1,7 +1,5 @@
 """``tools/benchmark.py commands``: what users wait for, each command in a fresh process."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

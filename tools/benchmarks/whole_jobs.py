@@ -1,7 +1,5 @@
 """``tools/benchmark.py jobs``: from a clip to scores with default options, at two lengths."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

@@ -7,8 +7,6 @@ next ``<!-- end -->`` is replaced.
     <!-- headline: ENTRY:BENCHMARK ... -->    a row for each score, with its data and best baseline
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain

@@ -6,8 +6,6 @@ Scores are percentages, and a point that is NaN is wrong.
 Legend: T frames, K landmarks, J joints.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

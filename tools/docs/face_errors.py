@@ -3,8 +3,6 @@
 Labels have the shape (N, 5, 2), and the first two points are the eyes.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -6,8 +6,6 @@ subject, with more weight on thin parts. In each frame, a landmark is the mean p
 Legend: T frames, P patches, K landmarks.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import torch
 from davis import distance_to

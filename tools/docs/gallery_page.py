@@ -1,7 +1,5 @@
 """The gallery of the bundled models, docs/results/models.md."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from pathlib import Path

@@ -5,8 +5,6 @@ The pages are committed, so that they can be read without building the site. A t
 they are out of date.
 """
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import inspect

@@ -1,7 +1,5 @@
 """Write docs/reference/swaps.md, by trying every built-in part in the slots of four configs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Adapt the docstrings to Markdown while mkdocstrings collects them."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

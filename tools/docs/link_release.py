@@ -4,8 +4,6 @@ PyPI shows the README alone, where relative links lead nowhere. This rewrites RE
 pyproject.toml in the working directory, so run it in a checkout that is thrown away.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from pathlib import Path

@@ -5,8 +5,6 @@ paragraph under `<!-- page only -->` is left out. A block under `<!-- terminal o
 `<!-- not run: reason -->` stays text.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

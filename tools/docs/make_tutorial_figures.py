@@ -6,8 +6,6 @@ that the pictures do not depend on the machine's load. Nothing is uploaded. The 
 Playwright, and Chromium on the PATH.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

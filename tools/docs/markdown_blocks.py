@@ -1,7 +1,5 @@
 """Pieces of Markdown for the generated pages."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable, Sequence

@@ -8,8 +8,6 @@ on AFLW's faces. It takes MTFL in the official layout, and prepares it in data/m
 command keeps the finished runs.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping
 from pathlib import Path

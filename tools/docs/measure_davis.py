@@ -7,8 +7,6 @@ a video that goes through the README's functions with their defaults. All of it 
 hours on one core. With unchanged code, repeating the command keeps what is finished.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Mapping, Sequence

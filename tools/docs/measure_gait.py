@@ -7,8 +7,6 @@ The first two joints lie on the head, and their distance is the unit. Labels com
 half of a clip, and the second half is scored. Every run starts anew, and takes two to four minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import tempfile

@@ -8,8 +8,6 @@ play CLIP back and forth, and shorter ones are its beginning.
 With unchanged code, repeating the command keeps what is finished.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import json

@@ -7,8 +7,6 @@ fourth is that config itself. All take equally many steps. The paired intervals 
 seeds and the test faces. Repeating the command keeps the finished runs.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping
 from itertools import combinations

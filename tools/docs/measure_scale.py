@@ -6,8 +6,6 @@ Each task runs in a fresh process on one thread, which Linux allows 4 GB of data
 datasets/simple_h36m on empty files in the official layout; its frames are generated, not decoded.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

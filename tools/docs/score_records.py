@@ -1,7 +1,5 @@
 """Store what a script has measured under ``scores`` in zoo/index.json."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -3,8 +3,6 @@
 Each also has a row in zoo/index.json, with its package and the licence of its weights.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

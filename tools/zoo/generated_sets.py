@@ -4,8 +4,6 @@ Drawing an image takes as long as learning from it, so each is stored and seen s
 part of a set is a function that draws the image of a number, and the numbers to draw.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path

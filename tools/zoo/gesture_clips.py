@@ -1,7 +1,5 @@
 """Generated people who gesture: the unlabelled clips and unpaired poses of a KeypointGAN."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The clip of the README's picture: an unsteady camera follows a horse through a meadow."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import cv2

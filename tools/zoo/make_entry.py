@@ -7,8 +7,6 @@ hold. Prepared data and runs are kept in --work, and the same command resumes. T
 zoo/bundled/NAME, unless its first score is no better than a baseline.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ The clips are fixed by their numbers, and no frame is left out. `overview` runs 
 commands on its clip, for some minutes. --work keeps these runs.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -9,8 +9,6 @@ model does not work on the one that was taken. Add that source to `SOURCES`, so 
 again.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

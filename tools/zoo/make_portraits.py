@@ -3,8 +3,6 @@
 python tools/zoo/make_portraits.py
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 

@@ -1,7 +1,5 @@
 """Write the data of the recipe named_person_v2, and of its first stage named_person."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path

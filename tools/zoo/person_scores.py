@@ -9,8 +9,6 @@ and a missing joint is wrong. With --appearances, it also scores generated figur
 tones and clothes, in the poses of pose_prior_cmu.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import tempfile

@@ -1,7 +1,5 @@
 """The images that the models of people learn from: crops with keypoints, and frames with boxes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path

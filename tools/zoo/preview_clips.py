@@ -4,8 +4,6 @@ The generators of training data vary clothes, light and clutter as far as they c
 their images hard to read.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import cv2

@@ -1,7 +1,5 @@
 """Draw what a model predicts. A card's preview has a blank ground, so it publishes no frame."""
 
-from __future__ import annotations
-
 import colorsys
 from collections.abc import Sequence
 from itertools import pairwise

@@ -5,8 +5,6 @@ LICENSE.txt. The docstring of its function says what else the folder holds. Tabl
 the columns ``file,NAME_x,NAME_y,...``, in pixels.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from dataclasses import dataclass, replace

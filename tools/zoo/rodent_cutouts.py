@@ -3,8 +3,6 @@
 All recordings show dark mice under a static camera, so a mouse is what darkens the background.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple

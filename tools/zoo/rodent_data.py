@@ -8,8 +8,6 @@ recordings to data/rodents_v2. In each stage, the model before it labels them, a
 in runs/ for that.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import shutil

@@ -8,8 +8,6 @@ length is the median distance from the snout to the base of the tail. A missing 
 With --presence, it also counts false and missed animals in generated clips where they come and go.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections.abc import Callable, Sequence

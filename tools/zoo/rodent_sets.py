@@ -1,7 +1,5 @@
 """The sets that the rodent models learn from: crops with keypoints, and frames with boxes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A clip of the drawn face, which drives the portraits of previews and benchmarks."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from functools import cache

@@ -6,8 +6,6 @@ decide between parts that look alike, such as the left and the right ear. Inside
 points are complex numbers x + iy, which makes a similarity transform a product and a sum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

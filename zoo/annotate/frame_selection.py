@@ -1,7 +1,5 @@
 """Choose the frames to label: diverse ones that show something, of the recordings that need it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 import cv2
@@ -210,7 +208,8 @@ def find_blank_frames(thumbnails: Array) -> Array:
     """
     grey = thumbnails.reshape(len(thumbnails), -1).astype(np.float32)
     contrast = grey.std(axis=1)
-    blank: Array = contrast < max(MIN_CONTRAST, MIN_RELATIVE_CONTRAST * np.quantile(contrast, 0.9))
+    usual = float(np.quantile(contrast, 0.9))
+    blank: Array = contrast < max(MIN_CONTRAST, MIN_RELATIVE_CONTRAST * usual)
     is_alike = np.abs(contrast[:, None] - contrast) <= MAX_DIM_DIFFERENCE * contrast[:, None]
     blank &= (contrast < MIN_DIM_CONTRAST) | (is_alike.mean(axis=1) < MIN_DIM_SHARE)
     if blank.all():

@@ -1,7 +1,5 @@
 """Gather a frame's instances: from its repetitions, a backup, a near frame or a detector."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 

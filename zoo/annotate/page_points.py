@@ -5,8 +5,6 @@ width and height, ``"hidden"`` or None for these. An array has its position in [
 or NaN, so that a point's state goes wherever its animal goes.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The keypoints, labels and skeleton of a dataset; each change is saved at once."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager

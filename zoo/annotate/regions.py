@@ -1,7 +1,5 @@
 """The server side of the page on which regions and zones are drawn on a recording."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The server side of the labelling page for a result of ``predict``, which a person corrects."""
 
-from __future__ import annotations
-
 import time
 import zlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What the server sides of the pages have in common."""
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The server side of page.html, the page on which a person places keypoints on frames."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import threading

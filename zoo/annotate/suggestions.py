@@ -1,7 +1,5 @@
 """Suggest keypoints by feature matching in a background thread, so that no request waits."""
 
-from __future__ import annotations
-
 import textwrap
 import threading
 from collections.abc import Callable, Mapping, Sequence

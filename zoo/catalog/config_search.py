@@ -1,7 +1,5 @@
 """Find the configs that use a component or a folder, for the hints of commands."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The description of one model in an index, and of the method that it follows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal, NamedTuple

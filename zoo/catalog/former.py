@@ -1,7 +1,5 @@
 """The entries that left the zoo after 0.10.0, and the message for whoever asks for one."""
 
-from __future__ import annotations
-
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
 
 LAST_RELEASE, LAST_COMMIT = "0.10.0", "3e09cf68"

@@ -23,8 +23,6 @@ A benchmark states how a score is measured, and only scores of one benchmark can
 that a package holds are ``Entry.results``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

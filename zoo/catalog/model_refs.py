@@ -1,7 +1,5 @@
 """References to models: a zoo name, a Hub repository, a package, a run or a checkpoint."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

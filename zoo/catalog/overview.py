@@ -1,7 +1,5 @@
 """What a user chooses by: the config for each job, how to get weights, and how they score."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the entries are models of, in the words that users search for."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from string import digits

@@ -6,8 +6,6 @@ This is the only place that turns an exception into a message and an exit status
 are imported only when a command needs them.
 """
 
-from __future__ import annotations
-
 import argparse
 import atexit
 import contextlib

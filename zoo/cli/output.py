@@ -1,7 +1,5 @@
 """The output of a command: its result on stdout, progress and notices on stderr."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import shutil

@@ -1,7 +1,5 @@
 """The parser of all command lines, which suggests the right word for a mistyped one."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Iterable, Sequence

@@ -8,8 +8,6 @@ Nothing here imports `registry`, with which NumPy would start its threads before
 That is why the quota of a cgroup is read here as well as in `registry.runtime.workers`.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import subprocess

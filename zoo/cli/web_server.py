@@ -5,8 +5,6 @@ the path and no cookie, since a browser sends a cookie to all ports of a host. P
 for relative paths, such as ``state``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -18,8 +18,6 @@ model that has learned from crops gets them, of faces too. The result says in
 its metadata that it is synthetic. Animate people only with their consent.
 """
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Generate a package's model card, without uploading it."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

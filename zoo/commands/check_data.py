@@ -7,8 +7,6 @@ the frames that are marked as empty.
 Lists what is missing from the official release, and the configs this affects.
 """
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

@@ -11,8 +11,6 @@ and a panel of each run. Repeat the command after an interruption: finished runs
 are kept.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from typing import Any

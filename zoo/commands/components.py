@@ -8,8 +8,6 @@ With --config, it tries which parts fit each slot of that config, or only the
 slot that you name (model.decoder). Nothing is downloaded or trained.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import shutil

@@ -5,8 +5,6 @@
 #sha256=DIGEST, which the download must then match.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

@@ -22,8 +22,6 @@ A model with a detector of animals is adapted to whole frames instead, unless
 with the config named_frames.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import Sequence

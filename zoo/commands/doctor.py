@@ -6,8 +6,6 @@ and the cached backbones. That text can be pasted into a bug report: it holds
 no token, and no user name in its paths.
 """
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import asdict
 

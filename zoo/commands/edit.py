@@ -10,8 +10,6 @@ render side by side. factorized-people and the configs named *_warp, *_subject
 or *_clip render at the image's size; only they take --box.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Sequence

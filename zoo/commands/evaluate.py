@@ -24,8 +24,6 @@ generated. The first call writes that program's inputs to DIR, and the second
 scores its outputs there.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping, Sequence
 from typing import Any

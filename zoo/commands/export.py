@@ -4,8 +4,6 @@ The file holds the network that finds the landmarks. For a model from fit, it
 takes square crops around one animal: the detector of animals is left out.
 """
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

@@ -6,8 +6,6 @@ named *_warp or *_subject, move the last frame's own pixels, and render at its
 size; only they take --box.
 """
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

@@ -5,8 +5,6 @@ tables as a page, as Markdown and as JSON. Models already in it are kept:
 name only those to add, or to score again.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from pathlib import Path

@@ -7,8 +7,6 @@ A pattern or a filter gives one row per entry, those with weights first; "*"
 gives all. --json always gives every matching entry. For scores, see info.
 """
 
-from __future__ import annotations
-
 import argparse
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence

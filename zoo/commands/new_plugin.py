@@ -5,8 +5,6 @@ distribution with the component encoders/acme/convnext, a config that trains it,
 a zoo entry, a backbone, a detector and a tracker for fit, and tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

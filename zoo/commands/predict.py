@@ -22,8 +22,6 @@ recording's own; give --fps for inputs that have none.
 For DeepLabCut, SimBA and keypoint-MoSeq, use the folder DIR/dlc or DIR/dlc-h5.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import re

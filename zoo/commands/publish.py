@@ -11,8 +11,6 @@ its name loads them. Without OWNER/NAME and --out, no licence is needed and no
 other package is written. `pull NAME --uninstall` removes the weights.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

@@ -8,8 +8,6 @@ an entry on this machine, so that its name loads them. They must fit the
 entry's architecture. `pull NAME --uninstall` removes them.
 """
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import replace
 from pathlib import Path

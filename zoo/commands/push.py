@@ -7,8 +7,6 @@ them, publishes the rest and exits with 1. `push DIR OWNER/NAME` replaces them.
 With KEYPOINT_ZOO_NAMESPACE=OWNER, a name without weights then loads from there.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from typing import Any

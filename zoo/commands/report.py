@@ -4,8 +4,6 @@ The page is self-contained. It points out degenerate landmarks, and baselines
 that do as well as the model.
 """
 
-from __future__ import annotations
-
 import argparse
 
 from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice

@@ -6,8 +6,6 @@ factorized-people and the configs named *_warp, *_subject or *_clip render each
 image at its size; only they take --box.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 

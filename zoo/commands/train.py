@@ -19,8 +19,6 @@ where it stopped. For several GPUs:
   torchrun --nproc_per_node=8 -m zoo train CONFIG
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Verify the checksums of an entry's files."""
 
-from __future__ import annotations
-
 import argparse
 
 from zoo.cli.output import REF_HELP, CommandResult

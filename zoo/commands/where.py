@@ -4,8 +4,6 @@
 lines of all docstrings, such as ``Source: keypointgan eq 2; imm sec 3``.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Official checkpoints of AutoLink -> weights of pipelines/reconstruction."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -5,8 +5,6 @@ kernel ``0`` and bias ``1``, and its batch norm ``batch_NAME`` with ``0`` the su
 the sum of variances, and ``2`` the divisor of both.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -5,8 +5,6 @@ the file. pooch starts again from the first byte, and urllib3's ``Retry`` ends w
 streamed answer begins.
 """
 
-from __future__ import annotations
-
 import errno
 import re
 import shutil
@@ -193,7 +191,7 @@ def _parse_retry_after(header: str) -> int:
         return int(header)
     try:
         return max(round(parsedate_to_datetime(header).timestamp() - time.time()), 0)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0
 
 

@@ -1,7 +1,5 @@
 """Official checkpoints of the factorized model -> weights of pipelines/reconstruction."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Official checkpoints of the first order motion model -> weights of pipelines/motion_transfer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Official TensorFlow checkpoints of IMM -> weights of pipelines/reconstruction."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

@@ -3,8 +3,6 @@
 The official code writes one file per network: ``400000_net_G_A.pth``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Official checkpoints of Monkey-Net -> weights of pipelines/motion_transfer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from torch import Tensor

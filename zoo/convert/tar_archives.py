@@ -1,11 +1,8 @@
 """Unpacking a ``.tar.gz`` that is not trusted.
 
-tarfile's own filters are missing from Debian 12's Python 3.11.2 and before 3.10.12, and links have
-outwitted them since. So only folders and plain files are made here, and a link to a file of the
-archive becomes its copy.
+Links have outwitted tarfile's own filters more than once. So only folders and plain files are made
+here, and a link to a file of the archive becomes its copy.
 """
-
-from __future__ import annotations
 
 import gzip
 import posixpath

@@ -7,8 +7,6 @@ bytes. Files may come from anyone, so every offset and size is checked against t
 and every block and tensor that is read against its checksum.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import struct

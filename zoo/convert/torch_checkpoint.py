@@ -1,7 +1,5 @@
 """Reading the checkpoints of official PyTorch code, and renaming their tensors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Official checkpoints of the thin-plate spline motion model -> pipelines/motion_transfer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import torch

@@ -1,7 +1,5 @@
 """Adapt a model with a detector to a recording, by learning from its own sure predictions."""
 
-from __future__ import annotations
-
 import json
 import math
 import shutil

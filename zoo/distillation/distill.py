@@ -1,7 +1,5 @@
 """Distil any trained landmark model into a small, fast network."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Make a student, which finds its subject by itself, from any model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
 from pathlib import Path

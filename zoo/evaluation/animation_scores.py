@@ -1,7 +1,5 @@
 """Score an animation against the clip that it should equal, beside the unmoved picture."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Evaluating any model, on its own data or on the data of a config."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Mapping, Sequence

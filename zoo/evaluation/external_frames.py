@@ -1,7 +1,5 @@
 """Scoring frames predicted by another program: write its inputs to disk, read its outputs back."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any

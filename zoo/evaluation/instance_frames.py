@@ -1,7 +1,5 @@
 """Read predictions and labels, and pair them by the names of their frames and keypoints."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Sequence

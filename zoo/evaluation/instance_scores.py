@@ -1,7 +1,5 @@
 """Score predicted instances against labels, with any number of animals per frame."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A model of named points as the judge of pictures, for ``metrics/keypoint_distance``."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import warnings

@@ -1,7 +1,5 @@
 """Label-free scores, to choose between runs on data without annotations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Learn named keypoints from a few labelled frames, and estimate their error."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

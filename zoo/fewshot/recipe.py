@@ -4,8 +4,6 @@ Options without a prefix mean the config of the network on the pixels, except fo
 variables, losses and ``model`` parts. ``origins.NAME.KEY`` sets KEY in the config NAME.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

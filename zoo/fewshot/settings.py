@@ -1,7 +1,5 @@
 """What a ``fit`` begins with, its recipe and settings, which a later call must not change."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

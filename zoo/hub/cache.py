@@ -4,8 +4,6 @@ Nothing here writes to the cache or uses the network. A snapshot is the folder t
 returns for one commit, and is named after it. Where its links lead is up to the client.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from datetime import datetime
@@ -58,7 +56,7 @@ def missing_files(snapshot: Path, weights: bool = True) -> tuple[list[str], int]
     if (snapshot / "manifest.json").is_file():
         try:
             names = list(read_json(snapshot / "manifest.json", "")["files"])
-        except (OSError, ZooError, KeyError, TypeError):
+        except OSError, ZooError, KeyError, TypeError:
             return [], 0  # damaged; the check of the package will report it
     names = [path for path in ["manifest.json", *names] if weights or path != WEIGHTS_FILE]
     return [path for path in names if not (snapshot / path).is_file()], len(names)

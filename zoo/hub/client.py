@@ -3,8 +3,6 @@
 The token is passed on to the client and never appears in a message.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import itertools

@@ -4,8 +4,6 @@ A revision is resolved to a commit once, and only that commit is fetched. The cl
 sizes, so the package is verified afterwards.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import replace

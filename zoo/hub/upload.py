@@ -3,8 +3,6 @@
 Publishing makes one commit, which fails if the branch has moved since it was read.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json
@@ -429,7 +427,7 @@ def _push_entry(
         return EntryPushResult(entry.name, repo_id, "skipped", "its licence is unknown")
     try:
         result = push(folder, repo_id, replace=False, dry_run=dry_run, **options)
-    except (AccessError, HubUnreachableError):
+    except AccessError, HubUnreachableError:
         raise
     except ZooError as error:
         reason = str(error)

@@ -1,7 +1,5 @@
 """Poses whose identities a person has given, in a label file or by proofreading a result."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

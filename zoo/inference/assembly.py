@@ -1,7 +1,5 @@
 """Put the points of a recording on its time axis as ``Tracks``, and say what is doubtful there."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Keep what a person has corrected in a result when its recording is predicted again."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Sequence
 from dataclasses import replace

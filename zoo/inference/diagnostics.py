@@ -1,7 +1,5 @@
 """Notice during a prediction that a recording does not suit the model, and tell the user."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from types import SimpleNamespace
 from typing import Any

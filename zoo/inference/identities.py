@@ -1,7 +1,5 @@
 """Make the tracks follow the identities that a person has given, and name them accordingly."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Open any input of a prediction as recordings, and crop those that need it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Find the landmarks of one frame at a time, as a camera delivers them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple

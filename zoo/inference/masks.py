@@ -1,7 +1,5 @@
 """Give tracks their masks: those of the subject finder, or else those that the model draws."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What prediction knows of people: how messages call them, and which way is up for them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import NamedTuple

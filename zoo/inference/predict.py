@@ -1,7 +1,5 @@
 """Find landmarks in videos, images and prepared sets: as arrays, or as files."""
 
-from __future__ import annotations
-
 import copy
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Set up the chain for a model and a recording, and run it from the frames to ``Tracks``."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os
@@ -587,7 +585,7 @@ class Predictor:
 
 
 def _has_scores(model: Model, preprocess: Preprocess) -> bool:
-    """Return whether a model gives scores, whatever it declares."""
+    """Return whether a model gives scores; one that declares none is tried."""
     if "landmarks.score" in model.infers:
         return True
     with warnings.catch_warnings():

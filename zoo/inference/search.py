@@ -1,7 +1,5 @@
 """The search of one region of a recording, or of its whole frames, and the loop that feeds them."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Iterator, Sequence

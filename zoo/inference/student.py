@@ -1,7 +1,5 @@
 """The chain of a student, which finds, masks and poses its subject without any other network."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """Add a student's masks to its tracks, and say where it has lost its subject or is unsure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

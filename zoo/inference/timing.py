@@ -1,7 +1,5 @@
 """The frame rate and the times of a result."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from components.data.media.recording import Recording

@@ -1,7 +1,5 @@
 """The ``architecture`` of a package's config.json: describing a model, and building it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

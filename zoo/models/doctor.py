@@ -1,7 +1,5 @@
 """Finding damaged packages and the leftovers of interrupted commands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from zoo.catalog import index

@@ -1,7 +1,5 @@
 """Exporting models to files that work without this library, and comparing them with the model."""
 
-from __future__ import annotations
-
 import copy
 import json
 import math
@@ -119,8 +117,7 @@ def export(
     Args:
         model: a :class:`zoo.Model` or a plain pipeline, which is not changed; or a reference.
         out: the file, ``.onnx`` or ``.pt2``; an earlier export is replaced if this one passes.
-        format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for current onnxscript),
-            or ``torch_export``.
+        format: ``onnx`` or ``torch_export``.
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them,
             and of a student also mask (B, 1, H, W) and presence (B,);
             ``renderer``: source, driving -> render.
@@ -339,7 +336,7 @@ def _export_program(
     net: Detector | Renderer, example: Batch
 ) -> tuple[torch.export.ExportedProgram, Any]:
     """Return the network as one graph, and the dynamic axes of its inputs."""
-    batch = torch.export.Dim("batch", max=2**31 - 1)  # torch 2.6 fails without bounds
+    batch = torch.export.Dim("batch")
     dynamic_shapes = tuple({0: batch} for _ in example)
     program = torch.export.export(net, example, dynamic_shapes=dynamic_shapes, strict=False)
     for module in program.graph_module.modules():

@@ -1,7 +1,5 @@
 """Let the methods of a loaded model predict and draw, whatever its mode and dtype."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext

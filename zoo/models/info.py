@@ -1,7 +1,5 @@
 """Describing an entry without loading its weights."""
 
-from __future__ import annotations
-
 import dataclasses
 import logging
 import os

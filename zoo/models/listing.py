@@ -1,7 +1,5 @@
 """Listing the entries that match some filters; nothing heavy is imported."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Loading and building models from packages, runs and configs."""
 
-from __future__ import annotations
-
 import copy
 import math
 import os

@@ -1,7 +1,5 @@
 """Finding, fetching and checking the package that a reference names."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from pathlib import Path

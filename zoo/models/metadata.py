@@ -1,7 +1,5 @@
 """From a training config to the description of its model in a package."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pkgutil
+from annotationlib import Format, get_annotations
 from functools import cache
 from pathlib import Path
 from types import new_class
@@ -266,8 +267,8 @@ def _find_points(model: Model, images: Any) -> Tensor:
 
 def _list_refusals_of_images(pipeline_class: Any) -> tuple[type[Exception], ...]:
     """Return the errors by which a ``forward`` refuses images; none if it need not be tried."""
-    annotations = getattr(pipeline_class.forward, "__annotations__", {})
-    if next(iter(annotations.values()), None) not in (Batch, "Batch"):
+    annotations = get_annotations(pipeline_class.forward, format=Format.STRING)
+    if next(iter(annotations.values()), "").rpartition(".")[2] != "Batch":
         return AttributeError, TypeError
     # A user's forward may keep the annotation of its base, and take images too.
     owner = next(base for base in pipeline_class.__mro__ if "forward" in vars(base))

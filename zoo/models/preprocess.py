@@ -1,7 +1,5 @@
 """From images of any size to the input of a model, and landmarks back to the images."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

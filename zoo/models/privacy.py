@@ -3,8 +3,6 @@
 A file or a clip can have any name, such as that of a patient, so no pattern can find these names.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping

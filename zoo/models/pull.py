@@ -1,7 +1,5 @@
 """Downloading and copying a package, and installing or removing it under the name of an entry."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

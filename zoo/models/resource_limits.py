@@ -5,8 +5,6 @@ the limits is never requested. Meta tensors would serve too, but they take secon
 have no values.
 """
 
-from __future__ import annotations
-
 import math
 import weakref
 from collections.abc import Callable, Iterator, Sequence
@@ -102,7 +100,7 @@ def _output_elements(name: str, inputs: Sequence[Tensor], args: Any, kwargs: Any
     if rule := OUTPUT_SIZE_RULES.get(name.strip("_")):
         try:
             return int(rule(*args, **kwargs))
-        except (TypeError, ValueError, IndexError, AttributeError, ArithmeticError):
+        except TypeError, ValueError, IndexError, AttributeError, ArithmeticError:
             pass
     try:  # most functions broadcast their arguments
         return math.prod(_broadcast_shapes(*(tensor.shape for tensor in inputs)))

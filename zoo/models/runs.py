@@ -1,7 +1,5 @@
 """Finding the config and the checkpoint of a training run."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Warn if a model is given images that it cannot handle, in whichever command."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

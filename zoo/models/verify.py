@@ -1,7 +1,5 @@
 """Checking an entry's integrity and its outputs."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """What an owner has written into a model card, and carrying it over into a new card."""
 
-from __future__ import annotations
-
 import math
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Golden outputs: a stored input and the output of every stage of a model, to verify it later."""
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from collections.abc import Callable, Iterator, Mapping

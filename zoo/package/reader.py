@@ -7,8 +7,6 @@ The weights of a frozen backbone may stay on the Hub; see :mod:`zoo.package.sche
 Nothing is executed or unpickled, or trusted before it is verified. This module needs no torch.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os
@@ -109,7 +107,7 @@ def open_package(
         before = folder_state(Path(root))
         try:
             return _read_package(Path(root), name, weights, links, edited)
-        except (ZooError, OSError):
+        except ZooError, OSError:
             if folder_state(Path(root)) == before:  # otherwise a writer replaced it: retry
                 raise
 

@@ -5,8 +5,6 @@ of a config.json of format 2. The tensors below a reference's prefix that ``mode
 lacks are those of the referenced file. This module needs no torch.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Not pydantic, whose import and schemas would treble the time of ``zoo.list()``, 
 keeps the last of two equal keys.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -1,7 +1,5 @@
 """Writing package folders atomically, and cleaning up after writers that were killed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

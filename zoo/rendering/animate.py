@@ -1,7 +1,5 @@
 """Motion transfer: animate a source image with the motion of a driving video."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 This file alone tells the two apart. The commands get a `Canvas` from `Drawing`, and use it alike.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property

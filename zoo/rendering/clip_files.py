@@ -1,7 +1,5 @@
 """Open the clips that the drawing commands read, and write those that they draw."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Give a model's square images the aspect ratio of the frames that they stand for."""
 
-from __future__ import annotations
-
 import math
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """The server's side of the page on which landmarks are dragged."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reconstruct images with moved landmarks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache

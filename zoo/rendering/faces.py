@@ -1,7 +1,5 @@
 """The faces of ``animate``: which ones it uses, and crops of them for models of VoxCeleb."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The central figure of the factorized paper: a picture, its landmarks, layers and render."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import cv2

@@ -1,7 +1,5 @@
 """Video prediction: write the frames that a model expects after a clip."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from itertools import chain

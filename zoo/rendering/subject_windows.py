@@ -1,7 +1,5 @@
 """The windows that the drawing commands place around the subject of a video or a picture."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Draw each of some pictures in the pose of every other."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Sequence
 from itertools import product

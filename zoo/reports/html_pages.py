@@ -1,7 +1,5 @@
 """Self-contained HTML pages, and tables written as both Markdown and HTML."""
 
-from __future__ import annotations
-
 import base64
 import html
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """An HTML report on a run or a zoo entry: what it learned, its scores, and what to change."""
 
-from __future__ import annotations
-
 import html
 import json
 from collections.abc import Iterator, Mapping, Sequence

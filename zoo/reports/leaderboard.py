@@ -1,7 +1,5 @@
 """A leaderboard: several models scored on the same data."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

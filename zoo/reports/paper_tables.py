@@ -6,8 +6,6 @@ has no network for that score. A row has the method, the config that trains it w
 (empty if there is none), and each column's printed text.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The tables and plots of a comparison, and how well label-free scores predict the best run."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable, Mapping, Sequence

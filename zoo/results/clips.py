@@ -1,7 +1,5 @@
 """Draw the landmarks of some tracks on their frames, and save these, or cut-outs, as clips."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterator
 from dataclasses import replace

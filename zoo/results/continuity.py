@@ -3,8 +3,6 @@
 Legend: P predicted frames, S of them in which an individual is seen, N individuals, K landmarks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -6,8 +6,6 @@ from 0, the names of its ``undecided`` points, and the points that were ``predic
 points of another model are ``other``. An image has the ``digest`` of the file that shows it.
 """
 
-from __future__ import annotations
-
 import json
 import warnings
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 Legend: P predicted frames, K landmarks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

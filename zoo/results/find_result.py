@@ -1,7 +1,5 @@
 """Find the result that a path means, and give it a record if it has none."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

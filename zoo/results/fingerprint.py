@@ -1,7 +1,5 @@
 """Notice that the files in which some tracks were found have other content by now."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """What ``predict --masks`` and ``--cutout`` write beside the landmarks."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The masks of one recording, which stay compressed until a frame is asked for."""
 
-from __future__ import annotations
-
 import operator
 import os
 import struct

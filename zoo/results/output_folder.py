@@ -1,7 +1,5 @@
 """The files that ``predict`` writes, in a folder that it may share with other commands."""
 
-from __future__ import annotations
-
 import contextlib
 import csv
 import shutil

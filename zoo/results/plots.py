@@ -1,7 +1,5 @@
 """Show tracks with matplotlib, and in a notebook."""
 
-from __future__ import annotations
-
 import base64
 import html
 import io

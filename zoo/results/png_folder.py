@@ -1,7 +1,5 @@
 """A folder with a PNG file for each frame, which is written whole and never over a user's edits."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Iterable, Sequence

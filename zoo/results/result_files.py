@@ -1,7 +1,5 @@
 """The files that ``predict`` wrote for one recording, replaced together when its tracks change."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ It is ``NAME_tracks.npz``, which also has all that is needed to write the result
 format holds everything: the CSV has no times, skeleton or source, and rounds the scores.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Read the frames of finished tracks again, to draw on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -72,7 +70,7 @@ def iter_images(
     for t in frames:
         try:
             image = next(images)
-        except (IndexError, StopIteration):
+        except IndexError, StopIteration:
             if not strict:
                 return
             raise ValueError(f"'{recording.path}' has no frame {t}. {advice}") from None

@@ -3,8 +3,6 @@
 Its cells are separated by tabs, since programs take every ``.csv`` of that folder for a result.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import os
@@ -115,7 +113,7 @@ class Summary:
                 return sorted(
                     (dict(zip(COLUMNS, cells, strict=True)) for cells in lines), key=_rank
                 )
-        except (ValueError, csv.Error):
+        except ValueError, csv.Error:
             pass
         names = (self.path.with_stem(f"{self.path.stem}_edited_{n}") for n in count(1))
         kept = self.path.rename(next(name for name in names if not name.exists()))

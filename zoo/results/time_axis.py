@@ -1,7 +1,5 @@
 """Put the frames of a file, which may be sorted or incomplete, into their recording's order."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The result of a prediction: landmarks of one recording through time."""
 
-from __future__ import annotations
-
 import os
 import warnings
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 Legend: P predicted frames, S of them in which an individual is seen, K landmarks.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Iterator
 from itertools import pairwise, permutations

@@ -1,7 +1,5 @@
 """Write networks that are already trained as one finished run."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Compare configs and their settings: plan the runs, train them, and report."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Fetch the missing dataset of a config, once its user has accepted the terms."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

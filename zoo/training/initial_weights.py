@@ -1,7 +1,5 @@
 """A model of the zoo as the start of a training."""
 
-from __future__ import annotations
-
 from registry.build import resolve
 from registry.composition.misfit import find_parts
 from registry.composition.published import training_only_arguments

@@ -1,7 +1,5 @@
 """Write the crops and whole frames that a network learns, whoever has labelled them."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Show a detector the empty arena, and calibrate the score from which an animal is present."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Running training jobs in parallel: one process per GPU or, without a GPU, per CPU core."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import sys

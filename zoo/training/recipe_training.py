@@ -1,7 +1,5 @@
 """Train a recipe that has data: its parts by their configs, and then its calibration."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from copy import deepcopy

@@ -4,8 +4,6 @@ A few scored frames give an estimate of the memory that the scoring of a whole d
 ``tools/docs/measure_scale.py`` prints it beside the memory that it measures.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -205,7 +203,7 @@ def describe_scoring_memory(job: Job, cfg: Mapping[str, Any]) -> str:
     """Return a line on the memory that scoring ``cfg`` needs, given its finished rehearsal."""
     try:
         frames = _scored_frames(cfg, _count_frames(LazyDatasets(parse_section(cfg, "data"))))
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         frames = {}
     verb = "has"
     if "test" not in frames:

@@ -1,7 +1,5 @@
 """The runs of a comparison: their names, their lengths, and their training."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import itertools

@@ -1,7 +1,5 @@
 """Train any config or recipe, score it, and return its run."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Varints and masked CRC-32C checksums, as TFRecord files and TensorFlow checkpoints use them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

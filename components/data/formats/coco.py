@@ -1,7 +1,5 @@
 """Read and write COCO keypoint files (cocodataset.org/#format-data)."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Read and write keypoint tables in the wide and long layouts; read those of DeepLabCut too."""
 
-from __future__ import annotations
-
 import csv
 import math
 import re

@@ -1,7 +1,5 @@
 """Read and write DeepLabCut's tables (.h5 with pandas, .csv); read a project's config.yaml."""
 
-from __future__ import annotations
-
 import csv
 import math
 import re

@@ -1,7 +1,5 @@
 """Read labels or results in any supported format."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The names of frames: those of a video take no memory, however long it is."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path

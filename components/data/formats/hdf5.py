@@ -1,7 +1,5 @@
 """Check HDF5 label files before a library reads them."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import math

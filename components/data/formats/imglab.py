@@ -1,7 +1,5 @@
 """Read the XML files of dlib's imglab."""
 
-from __future__ import annotations
-
 import os
 
 from components.data.formats.labels import (

@@ -7,8 +7,6 @@ a table has only names until they are matched. And it has no flag for a point th
 occluded.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Landmarks as scripts save them with ``json.dump`` or NumPy, above all those of MediaPipe."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections import defaultdict

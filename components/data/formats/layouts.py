@@ -3,8 +3,6 @@
 Their number alone says nothing: a worm may have 68 points, and a fish 33.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -4,8 +4,6 @@ For scale: COCO's person_keypoints_train2017.json has about 240 MB, 260,000 inst
 keypoints; COCO-WholeBody has 133 keypoints per instance.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Read arrays of MATLAB and CDF files, whatever their version."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

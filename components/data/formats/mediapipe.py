@@ -1,7 +1,5 @@
 """The names and limbs of MediaPipe's body, whose landmarks a table often only numbers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Infer from names and labelled poses which keypoints swap places when an image is flipped."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """Read and write NumPy's ``.npz`` with every field of a result."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -1,11 +1,9 @@
 """Read and write Neurodata Without Borders with the extension ndx-pose."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -125,7 +123,7 @@ def write_nwb(path: Path, labels: Labels) -> None:
     from pynwb.image import ImageSeries
 
     description = "Landmarks found in a recording. The session's start is the time of the export."
-    file = NWBFile(description, str(uuid4()), datetime.now(timezone.utc))
+    file = NWBFile(description, str(uuid4()), datetime.now(UTC))
     module = file.create_processing_module("behavior", "landmarks")
     edges = np.array(labels.edges, np.min_scalar_type(len(labels.names))).reshape(-1, 2)
     skeleton = Skeleton(name="landmarks", nodes=_allowed_names(labels.names), edges=edges)

@@ -1,7 +1,5 @@
 """Read the bodies in the JSON of OpenPose, and of the tools for ControlNet that imitate it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ They need not name an image, and may have a visibility and a presence in place o
 rows get further columns for the pose and its scores, and `csv_tables` then reads them.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Read the `.pts` files of 300-W, and name the 68 points of its faces."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

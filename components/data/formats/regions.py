@@ -3,8 +3,6 @@
 Each region is tracked by itself. A zone has a shape too, but only serves to measure the tracks.
 """
 
-from __future__ import annotations
-
 import difflib
 import math
 import os
@@ -368,7 +366,7 @@ def _get_fields(
 def _to_number(value: Any, what: str) -> float:
     try:
         number = float(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         number = math.nan
     if not abs(number) <= MAX_COORDINATE:
         raise ValueError(f"{what} must be a number such as 120 or 120.5, not {str(value)[:40]!r}.")

@@ -3,8 +3,6 @@
 Long recordings have millions of frames, so no writer keeps Python objects for each point.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Callable, Sequence

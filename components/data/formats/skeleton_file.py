@@ -1,7 +1,5 @@
 """Limbs between keypoints: in a file, as the annotation page writes it, or as poses suggest."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Read and write SLEAP projects (.slp, .pkg.slp) and analysis files (.h5) with sleap-io."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Iterator, Sequence

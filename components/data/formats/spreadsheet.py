@@ -1,7 +1,5 @@
 """CSV files as spreadsheets save them: separators, the header, numbers and formula escapes."""
 
-from __future__ import annotations
-
 import csv
 import math
 import re

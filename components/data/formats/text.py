@@ -1,7 +1,5 @@
 """Read the text files of users: UTF-8 or UTF-16, as plain text, JSON, XML or YAML."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 Format: docs.ultralytics.com/datasets/pose.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

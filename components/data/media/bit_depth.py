@@ -5,8 +5,6 @@ the 16 bits would give nearly black frames, and normalizing each frame would mak
 the sensor's bit depth is estimated once, from frames spread over the recording.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from typing import Any

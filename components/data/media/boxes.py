@@ -1,7 +1,5 @@
 """Boxes (left, top, width, height) in original pixels, as `RawClip.boxes` holds them."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from registry.type_aliases import Array

@@ -1,12 +1,10 @@
 """Keep damaged images from ending a run: find them beforehand, or pass over them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache, wraps
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import numpy as np
 
@@ -16,8 +14,6 @@ from registry.findings import Finding
 from registry.io.folders import LeftOut
 from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.workers import count_usable_cores
-
-Sample = TypeVar("Sample", bound=Callable[..., dict[str, Any]])
 
 MAX_THREADS = 8
 CHUNK_SIZE = 256  # files; an interruption waits for no more than these
@@ -60,7 +56,7 @@ def describe_damage(error: Exception) -> Finding:
     return Finding("damaged_file", "left out: {error}", error=str(error))
 
 
-def replaces_damaged(sample: Sample) -> Sample:
+def replaces_damaged[Sample: Callable[..., dict[str, Any]]](sample: Sample) -> Sample:
     """Let ``sample`` of a training split take another item if an image is damaged, and name that.
 
     This is for benchmarks, which are too large to check beforehand. The item's own generator

@@ -1,7 +1,5 @@
 """Decode videos and animated GIFs with PyAV; `VideoReader` is the interface for other modules."""
 
-from __future__ import annotations
-
 import bisect
 import contextlib
 import functools
@@ -44,7 +42,7 @@ _BLACK, _WHITE, _NEUTRAL_CHROMA = 16, 235, 128  # in the limited range. Source: 
 _COMMON_FORMATS = ("yuv420p", "yuvj420p", "yuv444p")
 _BICUBIC, _AREA_WITH_FULL_CHROMA = 0x4, 0x2020  # Source: libswscale/swscale.h
 # Codes of colour primaries and transfer functions. Source: ITU-T H.273
-_BT709, _UNSPECIFIED = 1, 2
+_BT709 = 1
 _WIDE_PRIMARIES = (9, 11, 12)  # BT.2020, DCI-P3 and Display P3
 _HDR_TRANSFERS = (16, 18)  # PQ and HLG
 _ALPHA_DECODERS = {"vp8": "libvpx", "vp9": "libvpx-vp9"}  # FFmpeg's own drop the alpha of WebM
@@ -303,7 +301,7 @@ class VideoDecoder:
         if self._pid != os.getpid():
             _inherited.append(container)
         elif container is not None:
-            # PyAV 17 holds the GIL while it frees a decoder, whose threads may need it to log.
+            # Stops the threads of the decoder, which may need the GIL to log while PyAV frees it.
             self._stream.codec_context.flush_buffers()
             container.close()  # or the garbage collector would, perhaps in a forked process
 
@@ -356,7 +354,7 @@ class VideoDecoder:
     def _convert(
         self, frame: av.VideoFrame, pixel_format: str, size: tuple[int, int], flags: int = _BICUBIC
     ) -> NDArray[Any]:
-        """Convert a frame; from PyAV 18 on, wide gamut and high dynamic range map to BT.709."""
+        """Convert a frame; wide gamut and high dynamic range map to BT.709."""
         colors: dict[str, Any] = {}
         reformatter, lock = self._reformatter, self._lock
         is_hdr = frame.color_trc in _HDR_TRANSFERS
@@ -365,8 +363,6 @@ class VideoDecoder:
             colors["dst_color_trc"] = _BT709 if is_hdr else frame.color_trc
             source = frame.format.name, frame.width, frame.height, frame.color_trc
             reformatter, lock = _shared_reformatter(os.getpid(), *source, pixel_format, size)
-        else:  # PyAV 17 refuses some values of these tags, although it would not use them
-            frame.color_primaries = frame.color_trc = _UNSPECIFIED
         try:
             with lock:
                 return reformatter.reformat(

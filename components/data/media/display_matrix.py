@@ -3,15 +3,12 @@
 It follows libavutil/display.h, and the option `autorotate` in fftools/ffmpeg_filter.c.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from typing import Any, NamedTuple, cast
 
 import av
 import cv2
-from av.sidedata.sidedata import SideDataContainer
 from numpy.typing import NDArray
 
 from components.data.media.images import Pixels
@@ -37,12 +34,7 @@ class Orientation(NamedTuple):
     @classmethod
     def of(cls, frame: av.VideoFrame) -> Orientation | None:
         """Read a frame's matrix, if any; PyAV's `rotation` mistakes a mirror for a half turn."""
-        try:
-            # In PyAV 17, `frame.side_data` makes a reference cycle, which keeps the pixels alive.
-            side_data: Any = SideDataContainer(frame)  # type: ignore[call-arg]
-            matrix = side_data.get("DISPLAYMATRIX")
-        except ValueError:  # PyAV 17 refuses all side data if it has no name for some of it
-            return cls.of_quarter_turns(frame) if frame.rotation else None
+        matrix = frame.side_data.get("DISPLAYMATRIX")
         if matrix is None:
             return None
         a, b, _, c, d = struct.unpack_from("=5i", matrix)

@@ -4,8 +4,6 @@ The commands that draw read this way. Training and prediction apply no colour pr
 and prepared sets were made from the stored values.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 from functools import lru_cache
@@ -66,7 +64,7 @@ def read_displayed(
     try:
         transform = _transform_to_srgb(profile, mode)
         colours = transform.apply(colours if mode == "RGB" else image.convert(mode))
-    except (ImageCms.PyCMSError, OSError):
+    except ImageCms.PyCMSError, OSError:
         warn(Finding("colour_profile", PROFILE_WARNING, path=path), stacklevel=2)
     if background is None:
         return np.array(colours)

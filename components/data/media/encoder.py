@@ -1,7 +1,5 @@
 """Encode video and audio with PyAV; `write_video` is the interface for other modules."""
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 import itertools

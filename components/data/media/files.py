@@ -1,7 +1,5 @@
 """Tell image and video files apart, order them, and check that they can be opened."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

@@ -1,7 +1,5 @@
 """A frame as the stages of prediction take it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Iterators for `RawClip.images`: they yield each frame, or the error that reading it raised."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What FFmpeg does not do for an animated GIF: find every frame, the mean rate and damage."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Fast paths for grayscale recordings, which most laboratory cameras make."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import cv2

@@ -1,7 +1,5 @@
 """A list of images that overflows into a temporary file."""
 
-from __future__ import annotations
-
 import math
 import os
 import tempfile

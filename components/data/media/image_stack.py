@@ -1,7 +1,5 @@
 """Images that a program gives: arrays, tensors, PIL images, or lists of them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
@@ -105,7 +103,9 @@ def _list_images(source: Any) -> Any:
         raise TypeError(f"cannot find landmarks in {type(source).__name__}. Give {ACCEPTED}.")
     # A reader may deliver each frame in the same buffer.
     is_stream = isinstance(source, Iterator)
-    items = [each.copy() if is_stream and isinstance(each, np.ndarray) else each for each in source]
+    items: list[Any] = [
+        each.copy() if is_stream and isinstance(each, np.ndarray) else each for each in source
+    ]
     for t, item in enumerate(items):
         if is_path(item):
             check_exists(path := Path(item))

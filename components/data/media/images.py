@@ -1,7 +1,5 @@
 """Read image files as (H, W, 3) uint8 RGB arrays."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os
@@ -254,7 +252,7 @@ def exif_orientation(path: str | os.PathLike[str] | None) -> int:
             # Pillow would decode a whole PNG to look for EXIF data that its header does not have.
             if image.format != "PNG" or "exif" in image.info:
                 orientation = image.getexif().get(_EXIF_ORIENTATION)
-                return int(orientation) if orientation in range(1, 9) else 1
+                return int(orientation) if orientation and orientation in range(1, 9) else 1
     return 1
 
 

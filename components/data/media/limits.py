@@ -3,8 +3,6 @@
 For scale: phone cameras take photographs of up to 200 megapixels, and 8K video has 33.
 """
 
-from __future__ import annotations
-
 import os
 
 MAX_IMAGE_PIXELS = 16_384 * 16_384

@@ -7,8 +7,6 @@ A note in a file's metadata says that a model has drawn its pictures. It informs
 protect: a program that converts the file may drop it.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The part of a recording that is read: from a frame, to a frame, and every n-th."""
 
-from __future__ import annotations
-
 import operator
 import sys
 

@@ -1,7 +1,5 @@
 """The one way from a video, image files or images in memory to their frames."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from array import array

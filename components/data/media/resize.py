@@ -1,7 +1,5 @@
 """Fit an image of any size into the image a model sees, and map points both ways."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import cv2

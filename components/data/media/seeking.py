@@ -1,7 +1,5 @@
 """The times of a video's frames, and how to reach a frame although a seek can miss it."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Name what is not read of a folder that the user has given."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Multi-page TIFF files, read page by page."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import logging
@@ -212,7 +210,7 @@ class TiffDecoder:
                 return _to_gray_or_rgb(pixels, page)
             try:
                 pixels = page.asarray(maxworkers=1)
-            except (ValueError, ImportError, NotImplementedError):
+            except ValueError, ImportError, NotImplementedError:
                 # LZW, JPEG and packed 12 bits, for which tifffile needs the package imagecodecs
                 return self._read_with_pillow(self._pages[index])
             return _to_gray_or_rgb(pixels, page)

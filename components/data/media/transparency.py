@@ -1,7 +1,5 @@
 """Put transparent images on a colour, and find the colour that files store behind them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path

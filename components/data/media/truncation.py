@@ -4,8 +4,6 @@ Most containers are a chain of elements that each begin with their size. The cha
 file ends at its last byte. FFmpeg reads what is there, and mentions the rest only in its log.
 """
 
-from __future__ import annotations
-
 import enum
 import re
 from collections.abc import Callable

@@ -6,8 +6,6 @@ frames of an .mp4, an .avi repeats frames by empty entries, the audio of an .mkv
 video, and frames of varying duration are counted as if the rate were constant.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io
@@ -36,10 +34,6 @@ _MP4, _MATROSKA = "mov,mp4,m4a,3gp,3g2,mj2", "matroska,webm"  # FFmpeg's names
 # Each packet of these is one frame. MPEG-4 part 2, for one, may pack two or none.
 _CODECS_WITH_WHOLE_FRAMES = ("h264", "hevc", "mjpeg", "ffv1", "prores", "rawvideo")
 MAX_REORDERED_FRAMES = 16  # Source: ITU-T H.264
-# Before version 19, PyAV refuses a file whose metadata is not UTF-8, unless it is given this.
-_ANY_METADATA: dict[str, Any] = (
-    {"metadata_errors": "replace"} if int(av.__version__.partition(".")[0]) < 19 else {}
-)
 
 
 def open_container(path: Path) -> InputContainer:
@@ -57,7 +51,7 @@ def open_container(path: Path) -> InputContainer:
             source = io.BytesIO(completed)
     has_video = None
     with contextlib.suppress(av.FFmpegError):
-        container = av.open(source, "r", container_options=options, **_ANY_METADATA)
+        container = av.open(source, "r", container_options=options)
         has_video = bool(container.streams.video)
         if has_video and container.streams.video[0].codec_context is not None:
             return container

@@ -1,7 +1,5 @@
 """Write (H, W, 3) uint8 RGB frames as an H.264 video or a GIF, or RGBA frames as a video."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import os

@@ -1,7 +1,5 @@
 """Say what the numbered keypoints of MediaPipe and OpenPose are, which their files do not."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 from dataclasses import replace
 from typing import Literal

@@ -1,7 +1,5 @@
 """Tell the units of a prior's poses, and give them their place in the model's images."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Literal

@@ -1,7 +1,5 @@
 """Pad and crop poses as the training frames are padded and cropped."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 

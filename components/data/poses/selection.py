@@ -1,7 +1,5 @@
 """Choose the poses that are complete and sure, and say why the others are left out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import compress

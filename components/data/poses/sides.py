@@ -1,7 +1,5 @@
 """Left and right in the poses of a prior."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """Find the files of a prior, and join their poses by the names of the keypoints."""
 
-from __future__ import annotations
-
 import glob
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

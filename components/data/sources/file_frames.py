@@ -1,7 +1,5 @@
 """Frames of a video or of folders of images or clips, with their annotations."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Find clips on disk in any supported layout."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Turn what a finder has found in a recording into the fields and the labels of clips."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Annotated objects in images: each is cropped around its keypoints."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -3,8 +3,6 @@
 What a file leaves open is found by `components.data.store.label_checks`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Decide which frame of which recording each name in a label file means."""
 
-from __future__ import annotations
-
 import filecmp
 import os
 import re

@@ -1,7 +1,5 @@
 """Find the videos that a label file names, although they have been moved or converted."""
 
-from __future__ import annotations
-
 import operator
 import os
 import unicodedata

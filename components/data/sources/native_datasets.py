@@ -1,7 +1,5 @@
 """Datasets that are read as they are distributed: nothing is converted."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -1,7 +1,5 @@
 """Videos in the layout of FOMM and Monkey-Net: files, strips or folders in train and test."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterator

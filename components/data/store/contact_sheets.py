@@ -1,7 +1,5 @@
 """Contact sheets of a prepared set: a preview of the crops, to inspect before training."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

@@ -24,8 +24,6 @@ little-endian float64, row by row, which takes the background from the recording
 this one, in pixels of the original image.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -89,7 +87,7 @@ def prepare_hint(root: str | os.PathLike[str]) -> str:
 
 
 class Connection(sqlite3.Connection):
-    """A connection that closes with its last user; from Python 3.13 on, sqlite3's own warns."""
+    """A connection that closes with its last user, where sqlite3's own would warn."""
 
     def __del__(self) -> None:
         with contextlib.suppress(sqlite3.ProgrammingError):  # it failed to open

@@ -1,7 +1,5 @@
 """Crop, resize and compress the frames of one clip into rows of a prepared set."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import uuid

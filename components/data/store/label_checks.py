@@ -3,8 +3,6 @@
 Legend: N instances, J keypoints, F frames. Positions are in pixels of the recording.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections import defaultdict

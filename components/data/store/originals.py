@@ -1,14 +1,11 @@
 """Find the original of a stored frame again, in its video or among the images of a folder."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar
 
 import cv2
 import numpy as np
@@ -21,7 +18,6 @@ from components.data.store.encode import JPEG_OPTIONS, cut_window
 from components.data.tracking.motion.background import Background
 from registry.type_aliases import Array
 
-T = TypeVar("T")
 MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more
 # of the foreground; the rims of masked neighbours stay below it, and motion changes 5 % or more
 MAX_CHANGED_FRACTION = 0.01
@@ -121,7 +117,7 @@ def index_images(folder: Path) -> dict[str, list[Path]]:
     return dict(images)
 
 
-def find_original(
+def find_original[T](
     candidates: Iterable[T], read: Callable[[T], Array], window: Crop, stored: Array
 ) -> T | None:
     """Return the file or frame that a stored frame was cut from; None if it is none of them."""

@@ -1,7 +1,5 @@
 """Read the clips, frames and keypoints of a prepared set; `database` describes its format."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

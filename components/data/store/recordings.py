@@ -1,7 +1,5 @@
 """Divide the recordings of a reader among processes, each of which searches and encodes one."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import sys

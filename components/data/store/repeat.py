@@ -1,7 +1,5 @@
 """Compare what ``prepare`` is given again with what its set already holds."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """Notice that a recording of a set was replaced."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -34,7 +32,7 @@ def is_replaced(store: FrameStore, clip: int) -> bool:
             for each in clips
             for t, frame in _iter_originals(stored, each)
         )
-    except (OSError, ValueError):  # it is shorter or smaller now, or unreadable
+    except OSError, ValueError:  # it is shorter or smaller now, or unreadable
         return True
 
 

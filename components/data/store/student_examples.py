@@ -1,7 +1,5 @@
 """Make the examples of a student from the masks of a prepared set and its original frames."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """What a prepared set holds of its subject finder's result; `database` describes the tables."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 Legend: F frames, J keypoints.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The masks of a prepared set from which losses learn, and the backgrounds that they leave."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Check that a prepared set is complete and that its images can be decoded."""
 
-from __future__ import annotations
-
 import zlib
 from collections import Counter, defaultdict
 from pathlib import Path

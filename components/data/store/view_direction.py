@@ -1,7 +1,5 @@
 """Tell from the masks of a prepared set whether its camera looks from above."""
 
-from __future__ import annotations
-
 import cv2
 import numpy as np
 

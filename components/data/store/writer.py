@@ -1,7 +1,5 @@
 """Turn the clips of a reader into a prepared set; an interrupted run can be resumed."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

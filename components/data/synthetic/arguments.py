@@ -1,7 +1,5 @@
 """Check the arguments of a generated dataset."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

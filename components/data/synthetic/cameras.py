@@ -1,7 +1,5 @@
 """What a camera does to a generated scene: exposure, colour, blur, noise and compression."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import cv2

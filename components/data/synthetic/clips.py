@@ -1,7 +1,5 @@
 """What all generated datasets share: clips of equal length, whose frames are drawn on demand."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 import numpy as np

@@ -3,8 +3,6 @@
 Coordinates are normalized: the picture is 2 wide, and y points down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import cv2

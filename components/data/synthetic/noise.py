@@ -1,7 +1,5 @@
 """Random numbers and textures for generated images."""
 
-from __future__ import annotations
-
 import math
 
 import cv2

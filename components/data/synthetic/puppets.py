@@ -3,8 +3,6 @@
 Lengths are in normalized coordinates: the image is 2 wide.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import cv2

@@ -6,8 +6,6 @@ search, and thus agree on who is there and who comes first. Coordinates are in p
 centre of the first pixel at 0.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence

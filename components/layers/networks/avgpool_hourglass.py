@@ -3,8 +3,6 @@
 TPSM has instance norm with trained scales and shifts (``norm="instance"``) in place of batch norm.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """A network for CPUs that works on a quarter of the image's side, and on less."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

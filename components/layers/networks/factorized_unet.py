@@ -1,7 +1,5 @@
 """The U-Nets of the factorized model: that of its official code, and that of its paper."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -1,7 +1,5 @@
 """A U-Net for CPUs: most of its work is done on small maps."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Hourglasses of pre-activation residual blocks, with additive skip connections."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

@@ -1,7 +1,5 @@
 """The hourglass of Zhang et al., with convolutions on every level and skip connection."""
 
-from __future__ import annotations
-
 from torch import Tensor, nn
 from torch.nn import functional as F
 

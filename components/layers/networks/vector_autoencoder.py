@@ -1,7 +1,5 @@
 """Images to vectors and back: every step halves or doubles the map."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """A frozen vision transformer for images of any shape, which also says where it looks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

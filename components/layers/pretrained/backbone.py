@@ -1,7 +1,5 @@
 """Backbones of timm, torchvision and transformers, with their own weights or those of a file."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping, Sequence
@@ -186,7 +184,7 @@ def _read_state_dict(path: Path) -> dict[str, Tensor]:
             nested = next(filter(None, map(content.get, STATE_DICT_KEYS)), content)
             return dict(timm.models.clean_state_dict(nested))
         state: dict[str, Tensor] = timm.models.load_state_dict(str(path), weights_only=True)
-    except (MemoryError, OSError):
+    except MemoryError, OSError:
         raise
     except Exception as error:  # of safetensors, pickle or torch, whose advice is to load unsafely
         raise ConfigError(

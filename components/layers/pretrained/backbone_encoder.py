@@ -1,7 +1,5 @@
 """What the encoders that are built on a pretrained backbone have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Gives a network of torchvision or transformers the interface of timm's backbones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A pretrained backbone as a fixed feature space for losses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

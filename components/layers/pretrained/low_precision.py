@@ -1,7 +1,5 @@
 """Copies of frozen backbones that compute in int8 or bfloat16."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from statistics import median

@@ -3,8 +3,6 @@
 Its paper is Carion et al., End-to-End Object Detection with Transformers, 2020.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """RAFT, an estimator of optical flow that passes gradients to its images and is never trained."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from typing import Literal

@@ -3,8 +3,6 @@
 Its paper is Ravi et al., SAM 2: Segment Anything in Images and Videos, 2024.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import cv2

@@ -1,7 +1,5 @@
 """The convolutional classifiers and Swin transformers of torchvision as backbones."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The vision models of the transformers library as backbones; no code of a repository is run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from importlib.metadata import version

@@ -1,7 +1,5 @@
 """What the subject finders' networks of the transformers library share: files, errors and input."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr
@@ -55,8 +53,8 @@ def loading(source: str, kind: str) -> Iterator[None]:
             yield
     except ImportError as error:
         raise ConfigError(
-            f"{kind} needs transformers 5.1 or later, which cannot be imported: "
-            f"{format_error(error)} Run pip install -U 'transformers>=5.1', or add --finder auto."
+            f"{kind} needs transformers, which cannot be imported: "
+            f"{format_error(error)} Run pip install -U transformers, or add --finder auto."
         ) from error
     except Exception as error:  # of the library's checks of a config, or of safetensors
         if as_run_error(error):  # the machine's fault, not the file's

@@ -1,7 +1,5 @@
 """The convolutions of VGG16 and VGG19, and loading their weights."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Literal

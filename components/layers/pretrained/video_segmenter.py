@@ -3,8 +3,6 @@
 Its paper is Ravi et al., SAM 2: Segment Anything in Images and Videos, 2024.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import cache

@@ -1,7 +1,5 @@
 """Memory format of feature maps: networks use channels_last, which some operations lose."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

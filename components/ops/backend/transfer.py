@@ -4,8 +4,6 @@
 queued work, and the GPU then idles until the host has queued more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -11,8 +11,6 @@ transposes give the gradients.
 Legend: B batch, C input channels, D output channels, H W map size, N tiles.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any

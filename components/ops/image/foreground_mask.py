@@ -1,7 +1,5 @@
 """Background subtraction: the pixels that differ from the background of their clip."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

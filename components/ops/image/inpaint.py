@@ -1,7 +1,5 @@
 """Fill the unknown parts of an image from the known ones."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

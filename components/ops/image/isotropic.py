@@ -5,8 +5,6 @@ y. As Zhang et al. do, multiply x and divide y by the square root of ``aspect``,
 pixels are then square, and the map keeps its area. Nothing changes for a square map.
 """
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

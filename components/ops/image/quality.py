@@ -1,7 +1,5 @@
 """Image quality measures (PSNR, SSIM) for images in [0, 1]."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

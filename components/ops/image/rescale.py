@@ -1,7 +1,5 @@
 """Moving between the size of a picture and the size at which networks work."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

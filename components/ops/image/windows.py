@@ -1,7 +1,5 @@
 """Square windows of an image, each an affine map (2, 3) from its coordinates to the image's."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

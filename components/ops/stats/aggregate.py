@@ -1,7 +1,5 @@
 """Means of scores over frames, activities and time, with confidence intervals."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

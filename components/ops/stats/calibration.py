@@ -1,7 +1,5 @@
 """Turn the heatmap mass around a keypoint into the probability that the keypoint is right."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Statistics of the patch features of a set of images: main directions, foreground and parts."""
 
-from __future__ import annotations
-
 import warnings
 
 import torch

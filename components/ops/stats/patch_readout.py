@@ -1,7 +1,5 @@
 """Find keypoints by their looks: a ridge regression from patch features to heatmaps."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

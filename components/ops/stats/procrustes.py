@@ -1,7 +1,5 @@
 """Align poses to each other by similarity transforms. A point is a complex number, x + i y."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Ridge regression with a cross-validated penalty, for partly annotated keypoints."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any

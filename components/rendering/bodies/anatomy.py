@@ -1,7 +1,5 @@
 """The joints and the rigid parts of a person, in the order in which all tensors have them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 # Those of Leeds Sports Pose, which a network finds, and the middle of the head, as in BBC Pose.

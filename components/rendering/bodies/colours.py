@@ -1,7 +1,5 @@
 """Correct the masks of body parts by the colours of the picture itself."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Complete the joints of a crop by what its body parts show."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Turn the frames of a clip into poses of the person in a picture."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Trace a person back to where they entered a clip, and were too cut off to be recognized."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

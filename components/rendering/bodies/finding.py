@@ -1,7 +1,5 @@
 """Find one person in a picture of any size, and follow that person through a clip."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Legend: B poses, K joints. Positions are in pixels from the middle of a picture,
 those of Landmarks.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

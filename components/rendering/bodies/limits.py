@@ -1,7 +1,5 @@
 """Say which poses a picture of a person cannot give."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

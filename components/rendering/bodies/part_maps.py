@@ -1,7 +1,5 @@
 """What a pipeline tells a decoder about the body parts of a source."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from torch import Tensor

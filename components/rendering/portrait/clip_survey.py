@@ -4,8 +4,6 @@ The *reference frame* is the one whose mouth and eyes are most like the picture'
 it are transferred, so it stands for the picture itself.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

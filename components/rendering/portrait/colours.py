@@ -1,7 +1,5 @@
 """Give the pixels of one face the light and colours of another."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -3,8 +3,6 @@
 Lengths are in coordinates of the face window, which is 2 wide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

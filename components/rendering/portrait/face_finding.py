@@ -4,8 +4,6 @@ The *head window* of a picture shows its head where the drawn face has it. The *
 part of that from the brows to the chin. Each is 2 wide in its own coordinates.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

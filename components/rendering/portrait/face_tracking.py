@@ -1,7 +1,5 @@
 """Follow a face through a clip by the optical flow to one frame, so that nothing drifts."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import cv2

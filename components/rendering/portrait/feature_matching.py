@@ -1,7 +1,5 @@
 """Match two images by their pretrained features: find a window, then a smooth map between them."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """Draw a picture whose head and face have moved, at its own size and over its still background."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 from torch.nn import functional as F

@@ -1,7 +1,5 @@
 """The poses of a picture's face: those that a clip drives, and those of moved landmarks."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import torch

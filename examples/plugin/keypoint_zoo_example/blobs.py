@@ -1,7 +1,5 @@
 """A detector that needs no training: animals are what differs from a plain floor."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import cv2

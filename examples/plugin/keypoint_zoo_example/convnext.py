@@ -1,7 +1,5 @@
 """ConvNeXt blocks at one resolution, for images and for drawn poses."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from torch import Tensor, nn

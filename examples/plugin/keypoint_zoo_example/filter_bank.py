@@ -1,7 +1,5 @@
 """A backbone without weights: colours and edges at several scales."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F

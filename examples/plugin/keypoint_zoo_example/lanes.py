@@ -1,7 +1,5 @@
 """A tracker for animals that cannot pass each other, as in the lanes of a divided arena."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal
 

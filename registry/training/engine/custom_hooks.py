@@ -1,7 +1,5 @@
 """The hooks that a config adds: ours, mmengine's and a user's."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Mapping
@@ -82,7 +80,7 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
     if "priority" in node:
         try:
             hook.priority = get_priority(node["priority"])
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise ConfigError(
                 f"{path}: priority must be a number from 0 to 100, or a name such as 'HIGH' or "
                 f"'LOW', not {node['priority']!r}."

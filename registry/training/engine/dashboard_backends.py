@@ -1,7 +1,5 @@
 """Adapters of mmengine's backends, which upload no code, resume, and tell how a run has ended."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Send a run's losses, scores and panels to mmengine's visualisation backends."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """mmengine's ``EarlyStoppingHook`` on our metrics: its checks, and its state in a checkpoint."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

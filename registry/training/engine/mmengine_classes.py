@@ -1,7 +1,5 @@
 """Build what is in mmengine's own registries, by registered names only and with clear errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

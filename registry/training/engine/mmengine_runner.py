@@ -5,8 +5,6 @@ and the optimizer step are ours, because mmengine's cannot resume exactly, clip 
 or train with CPU processes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging
@@ -133,7 +131,7 @@ def make_runner(
         tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder,
         warnings.catch_warnings(),
     ):
-        # each process would repeat this warning; older torch has no other name for the argument
+        # each process would repeat this warning
         warnings.filterwarnings("ignore", "`broadcast_buffers` is deprec")
         runner = _QuietRunner(
             model=job.module,

@@ -1,7 +1,5 @@
 """``train.checkpointing``: blocks keep only their inputs and run again in the backward pass."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import nullcontext
 from types import MethodType

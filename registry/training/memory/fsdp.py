@@ -3,8 +3,6 @@
 Checkpoints hold full tensors, so a run resumes with any number of processes, sharded or not.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from torch import Tensor, nn

@@ -1,7 +1,5 @@
 """Muon for convolution kernels, Adam for all other parameters."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A run's optimizer, schedulers and weight average: by ``train``, or mmengine's by name."""
 
-from __future__ import annotations
-
 import logging
 import warnings
 from collections.abc import Iterator, Mapping, Sequence

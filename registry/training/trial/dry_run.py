@@ -133,7 +133,7 @@ class _Trial:
                 notes += self._try_training(module)
             check_silent_misfits(self.cfg, module.pipeline.eval())
             return notes + try_inference(module.pipeline, self.cfg, self.datasets, metrics, draws)
-        except (ConfigError, OSError):  # these already say what and where
+        except ConfigError, OSError:  # these already say what and where
             raise
         except (Exception, SystemExit) as error:  # a plugin may call exit()
             component = find_failing_component(error, self.components, self.cfg)

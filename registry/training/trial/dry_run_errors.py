@@ -1,7 +1,5 @@
 """Explain why a trial step failed: in which part, and whether another image size would work."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

@@ -113,7 +113,7 @@ def _stage(name: str, pipeline: Any, cfg: Mapping[str, Any]) -> Iterator[None]:
     """Report a failure with the name of its stage, since the model's training step works."""
     try:
         yield
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         raise
     except Exception as error:
         if as_run_error(error):

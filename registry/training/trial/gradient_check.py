@@ -1,7 +1,5 @@
 """Find the trainable parameters that a run would leave as they are."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Try every stage of a training before the first is trained, which can take days."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path

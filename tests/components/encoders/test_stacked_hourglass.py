@@ -1,7 +1,5 @@
 """Stacked hourglasses: every one of them learns, and the last one answers."""
 
-from __future__ import annotations
-
 import torch
 
 from registry import build

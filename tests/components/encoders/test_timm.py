@@ -1,7 +1,5 @@
 """encoders/timm_features against timm itself: weights, normalisation, frozen backbones, errors."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """load_backbone against transformers and timm: layouts of files, layers, errors, no network."""
 
-from __future__ import annotations
-
 import pytest
 import timm
 import torch

@@ -1,7 +1,5 @@
 """Convolutions with fewer operations, and recomputed activations, against plain torch."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """Losses of the factorized model's extras, by hand: its critic on KTH, and binary masks."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

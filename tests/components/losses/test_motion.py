@@ -1,7 +1,5 @@
 """Losses of FOMM and Monkey-Net and the second view they need, by hand or by another method."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """losses/perceptual on a backbone of timm, against torchvision's ResNet."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

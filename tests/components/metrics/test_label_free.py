@@ -1,7 +1,5 @@
 """Metrics that need no annotation: values by hand, and what must not look good by them."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 import torch

@@ -1,7 +1,5 @@
 """Metrics: values by hand, by normal equations, by scipy, by the layers of AlexNet one by one."""
 
-from __future__ import annotations
-
 import json
 import math
 from types import SimpleNamespace

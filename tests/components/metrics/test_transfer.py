@@ -1,7 +1,5 @@
 """L1, keypoint and embedding distances, jitter: values by hand, their baselines, their judges."""
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

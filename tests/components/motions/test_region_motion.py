@@ -1,7 +1,5 @@
 """Regions that turn and stretch, motions left out in training, and a moving background."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

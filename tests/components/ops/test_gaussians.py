@@ -1,7 +1,5 @@
 """Maps to Gaussians and back, part vectors: by hand, by loops, and where numbers are hardest."""
 
-from __future__ import annotations
-
 import math
 from functools import partial
 

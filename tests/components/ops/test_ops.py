@@ -1,7 +1,5 @@
 """components/ops: every number here is derived by hand or by an independent method."""
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

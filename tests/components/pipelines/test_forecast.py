@@ -1,7 +1,5 @@
 """Video prediction: landmark states, predictors, the pipeline, its cache and its baselines."""
 
-from __future__ import annotations
-
 import io
 import json
 import math

@@ -3,8 +3,6 @@
 Expected values are by hand, from NumPy, or from torchvision's own VGG16.
 """
 
-from __future__ import annotations
-
 from math import exp, log, tanh
 
 import numpy as np

@@ -3,8 +3,6 @@
 Their repository does not parse, so there are no golden numbers of it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

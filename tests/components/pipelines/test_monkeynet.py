@@ -1,7 +1,5 @@
 """Monkey-Net's parts, states of six numbers and image to video: values by hand."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The motion transfer pipeline and its blended decoder, on tiny networks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Video prediction without landmarks, and futures that are drawn: SVG and SAVP."""
 
-from __future__ import annotations
-
 import cv2
 import numpy as np
 import pytest

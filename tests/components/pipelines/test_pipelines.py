@@ -1,7 +1,5 @@
 """What users call on a pipeline, and that it learns what it should from two images."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import replace
 

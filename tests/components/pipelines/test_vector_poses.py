@@ -1,7 +1,5 @@
 """Poses that are vectors or descriptors: X2Face, FAb-Net, DRNET, DVE, and adapted detectors."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

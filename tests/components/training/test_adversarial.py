@@ -1,7 +1,5 @@
 """One backward pass for both players equals the official code's alternating loop, to the bit."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

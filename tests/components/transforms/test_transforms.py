@@ -1,7 +1,5 @@
 """Batch transforms: what moves with what, and that items draw from their own seeds."""
 
-from __future__ import annotations
-
 import colorsys
 
 import pytest

@@ -1,7 +1,5 @@
 """Panels of maps whose size is not that of the images."""
 
-from __future__ import annotations
-
 import pytest
 import torch
 

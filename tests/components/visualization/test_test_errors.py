@@ -1,7 +1,5 @@
 """The image of scored keypoints: which frames, and where the marks are."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import cv2

@@ -1,7 +1,5 @@
 """``--data``: the data of one file, the method of another."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

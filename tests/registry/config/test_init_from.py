@@ -1,7 +1,5 @@
 """The configs that a run starts from: which options reach them, and that ``train`` trains them."""
 
-from __future__ import annotations
-
 import json
 from functools import reduce
 

@@ -1,7 +1,5 @@
 """A loaded config in the hands of a program."""
 
-from __future__ import annotations
-
 import copy
 import json
 from pathlib import Path

@@ -94,15 +94,6 @@ def test_entries_belong_to_the_weights_and_to_frozen_backbones(folder):
     assert len(list(folder.rglob("*.npy"))) == 6
 
 
-def test_the_cache_works_without_is_exporting_as_in_torch_2_6(folder, monkeypatch):
-    # a newer torch calls it too, so it is hidden from our code only
-    compiler = SimpleNamespace(is_compiling=torch.compiler.is_compiling)
-    monkeypatch.setattr("components.ops.backend.tracing.torch", SimpleNamespace(compiler=compiler))
-    with use_feature_cache(FeatureCache(lambda _: None)):
-        build(BACKBONE)(IMAGES)
-    assert len(list(folder.rglob("*.npy"))) == 3
-
-
 def test_turned_off_it_gives_the_same_features_and_touches_no_file(folder, tmp_path, monkeypatch):
     expected = run(IMAGES)[0]
     shutil.rmtree(folder)

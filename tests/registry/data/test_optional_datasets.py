@@ -1,7 +1,5 @@
 """Datasets that not everybody has: what is left out is said, what was asked for is required."""
 
-from __future__ import annotations
-
 import cv2
 import numpy as np
 import pytest

@@ -1,7 +1,5 @@
 """Scores by hand, their baselines, and the loading of batches."""
 
-from __future__ import annotations
-
 import math
 import re
 

@@ -1,7 +1,5 @@
 """Ten ways to know the test before: each is planted, and said beside the score and in the JSON."""
 
-from __future__ import annotations
-
 import json
 
 import cv2

@@ -1,7 +1,5 @@
 """An evaluation that keeps landmarks: interrupted, repeated, shared by processes; same scores."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Two gloo processes, then one alone, equal one with the doubled batch, at once or in parts."""
 
-from __future__ import annotations
-
 import json
 import sys
 

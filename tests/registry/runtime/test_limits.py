@@ -67,7 +67,6 @@ def test_the_workers_of_scoring_fit_the_shared_memory(megabytes, expected, tmp_p
     "text",
     [
         "unable to allocate shared memory(shm) for file </torch_9_1_0>: No space left on device",
-        "unable to write to file </torch_9_1_0>: No space left on device (28)",
     ],
 )
 def test_a_lack_of_shared_memory_is_named(text):

@@ -1,7 +1,5 @@
 """Training and benchmarks leave the process of their caller as they found it."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import random

@@ -1,7 +1,5 @@
 """The progress bar: in place on a terminal, moving between steps; few plain lines elsewhere."""
 
-from __future__ import annotations
-
 import re
 import sys
 

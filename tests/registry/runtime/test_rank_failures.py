@@ -1,7 +1,5 @@
 """Distributed runs of two real processes in which one dies, hangs or is stopped (gloo, CPU)."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """Commands other than train under torchrun and Slurm: the results are those of one process."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 import sys

@@ -1,7 +1,5 @@
 """Muon against a singular value decomposition and torch's Adam; its runs resume exactly."""
 
-from __future__ import annotations
-
 import pytest
 import torch
 

@@ -1,7 +1,5 @@
 """Missing weights and data stop a run before its first step, also behind a train.init origin."""
 
-from __future__ import annotations
-
 import hashlib
 import http.server
 import io

@@ -1,7 +1,5 @@
 """A killed and resumed run ends with the weights of an uninterrupted one, to the last bit."""
 
-from __future__ import annotations
-
 import json
 import random
 import signal

@@ -1,7 +1,5 @@
 """Training from Python: what it reports, draws and sums up, and what a refused resume leaves."""
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

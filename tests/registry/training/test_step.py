@@ -1,7 +1,5 @@
 """The optimizer step and the options of the ``train`` section."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

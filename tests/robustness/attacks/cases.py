@@ -11,8 +11,6 @@ An attack lists its cases and gives them to :func:`attack`. Every case has a fol
 Inputs are made in forks too: OpenCV's and torch's threads must not start before a fork.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import hashlib
@@ -162,7 +160,7 @@ def run(task: Any, *, timeout: float = 60, memory: float = 3.0, **how: Any) -> c
 def _resident(pid: int) -> int:
     try:
         return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * PAGE
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return 0
 
 

@@ -8,8 +8,6 @@ undamaged checkpoint; a refusal names the file and changes nothing in the run's 
     python tests/robustness/attacks/checkpoints.py --seed 7 --out checkpoints.json
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

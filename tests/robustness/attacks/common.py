@@ -20,8 +20,6 @@ intact) and ``partial-said`` (status 7 with a notice); all others are failures: 
 0 without one clear line), ``wrong status``.
 """
 
-from __future__ import annotations
-
 import argparse
 import atexit
 import contextlib

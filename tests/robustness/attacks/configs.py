@@ -7,8 +7,6 @@ could be seen either way (``either``: then a success must be a whole run).
     python tests/robustness/attacks/configs.py --seed 7 --out configs.json
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -15,8 +15,6 @@ if the disk had never been full, byte for byte.
 Some commands print instead: to /dev/full, and to a file on a full disk.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

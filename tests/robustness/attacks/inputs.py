@@ -7,8 +7,6 @@ if every frame that was written has its row and its drawing; if not, the command
     python tests/robustness/attacks/inputs.py --seed 7 --out inputs.json
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import os

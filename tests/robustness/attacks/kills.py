@@ -16,8 +16,6 @@ push and pull: every file is the old or the new one, packages as a whole; the sa
 gives what an uninterrupted one gives, byte for byte; nothing else is left by it and `doctor --fix`.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

@@ -1,7 +1,5 @@
 """What the attacks work on: tiny configs, a finished run, packages, images and videos."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

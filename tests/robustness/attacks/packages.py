@@ -7,8 +7,6 @@ loads must give a row for the image.
     python tests/robustness/attacks/packages.py --seed 7 --out packages.json
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

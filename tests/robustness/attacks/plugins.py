@@ -7,8 +7,6 @@ still give their whole answer. What uses it ends with one line that names the pl
     python tests/robustness/attacks/plugins.py --seed 7 --out plugins.json
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -19,8 +19,6 @@ undisturbed, and nothing else may be left after `doctor --fix`. Memory and open 
 that live on must not grow: means of the first and the last third of the time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """The choices that make up a journey. A new one is a line in one of these tables."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from functools import partial
 

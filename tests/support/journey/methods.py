@@ -1,7 +1,5 @@
 """The tiny methods that a journey can train, and the parts that it can swap into them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Write a journey's data and config into the current folder, as its user would."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Where a journey's landmarks must lie, worked out without the code that predicts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

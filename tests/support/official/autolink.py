@@ -1,7 +1,5 @@
 """AutoLink with the weights of the golden files."""
 
-from __future__ import annotations
-
 
 def model_of(num_landmarks: int, width: int = 4) -> dict:
     """Return the model of a file, as in a config."""

@@ -1,7 +1,5 @@
 """BKinD with the weights of the golden files."""
 
-from __future__ import annotations
-
 from tests.support.official import narrow_resnet
 
 

@@ -1,7 +1,5 @@
 """Generated checkpoints in the formats of the official implementations."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The factorized model with the weights of the golden files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

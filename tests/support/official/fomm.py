@@ -1,7 +1,5 @@
 """FOMM with the weights of the golden files."""
 
-from __future__ import annotations
-
 from torch import Tensor
 
 from tests.support.official.golden_file import Golden

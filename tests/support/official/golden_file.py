@@ -1,7 +1,5 @@
 """Reading the excerpts of the golden files."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from typing import ClassVar

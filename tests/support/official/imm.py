@@ -1,7 +1,5 @@
 """IMM with the weights of the golden files."""
 
-from __future__ import annotations
-
 MODEL = dict(
     type="pipelines/reconstruction",
     encoder=dict(type="encoders/imm", num_landmarks=2, width=1),

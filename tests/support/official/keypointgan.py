@@ -1,7 +1,5 @@
 """KeypointGAN with the weights of the golden files."""
 
-from __future__ import annotations
-
 EDGES = (
     *((1, 11), (2, 1), (3, 2), (5, 3), (6, 11), (7, 6), (8, 7), (10, 8)),
     *((13, 11), (15, 13), (17, 13), (18, 17), (19, 18), (25, 13), (26, 25), (27, 26)),

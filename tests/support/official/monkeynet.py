@@ -1,7 +1,5 @@
 """Monkey-Net with the weights of the golden files."""
 
-from __future__ import annotations
-
 import torch
 from torch import Tensor
 

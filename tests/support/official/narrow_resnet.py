@@ -1,7 +1,5 @@
 """Narrow ResNet50s as models of timm, which has none; golden files of such backbones need them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import timm

@@ -5,8 +5,6 @@ Use ``subprocess`` to test what is fixed when an interpreter starts: its options
 packages and imports, or a variable that a library reads when it is imported.
 """
 
-from __future__ import annotations
-
 import atexit
 import ctypes
 import multiprocessing

@@ -1,7 +1,5 @@
 """The config of a tiny run whose checkpoints tests damage."""
 
-from __future__ import annotations
-
 STEM = {"type": "encoders/stem", "takes": "pose_image", "width": 2, "out_channels": 15}
 CONFIG = {
     "model": {

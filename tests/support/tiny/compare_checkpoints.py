@@ -1,7 +1,5 @@
 """Bitwise comparison of checkpoints."""
 
-from __future__ import annotations
-
 import torch
 
 

@@ -1,7 +1,5 @@
 """A tiny forecast config, and the config that it starts from."""
 
-from __future__ import annotations
-
 ORIGIN = '''"""Tiny factorized model."""
 image_size = 32
 num_landmarks = 3

@@ -1,7 +1,5 @@
 """The config of a tiny run that tests stop at chosen places."""
 
-from __future__ import annotations
-
 CONFIG = """
 model = dict(
     type="pipelines/pose_autoencoder",

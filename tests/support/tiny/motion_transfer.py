@@ -1,7 +1,5 @@
 """A tiny motion transfer config and its checkpoint."""
 
-from __future__ import annotations
-
 import json
 
 import torch

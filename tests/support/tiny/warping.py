@@ -1,7 +1,5 @@
 """Tiny models that render by warping, with weights set so that their pictures are known."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`benchmark serve`: a config that trains on request."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

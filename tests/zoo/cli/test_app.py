@@ -1,7 +1,5 @@
 """keypoint-zoo: what each subcommand answers, as text and as JSON, and its exit statuses."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

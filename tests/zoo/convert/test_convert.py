@@ -1,7 +1,5 @@
 """Official checkpoints become packages: zoo/convert."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Checkpoints of the published widths fit our configs: every name and every shape."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

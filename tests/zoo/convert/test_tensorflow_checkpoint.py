@@ -1,7 +1,5 @@
 """Reading TensorFlow checkpoints: of a real one, of ones written here byte by byte, of bad ones."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import struct

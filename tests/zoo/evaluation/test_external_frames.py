@@ -1,7 +1,5 @@
 """Frames of another program, here of a person who copies, beside the same baseline."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What is not a Hub: whatever it answers, commands say so in one line, with status 4."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import socket

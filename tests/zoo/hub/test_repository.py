@@ -1,13 +1,9 @@
 """Downloads and uploads with the real client against a small Hub: transfers, refusals, messages."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os
 import re
-import subprocess
-import sys
 import time
 from pathlib import Path
 
@@ -19,10 +15,8 @@ from tests.support.hub_server import serve, unreachable
 from tests.support.hub_state import ALICE, BOB
 from tests.support.hub_worker import Failed, Worker
 from tests.support.packages import make_package, package_files
-from tests.support.paths import ROOT
 from zoo.package.reader import open_package
 
-LOWEST = "1.2.0"  # of the client; pyproject.toml says the same
 PULL, PUSH = "zoo.models.pull.pull", "zoo.hub.upload.push"
 NEVER = "0" * 40
 
@@ -617,41 +611,6 @@ def test_three_processes_pull_and_two_push_at_once(hub, client, tmp_path):
     assert lost.kind == "PublishConflictError"
     assert f"(was {start[:8]}, is {won['commit'][:8]})" in lost.text
     assert hub.content("alice/busy") == folder_content(folders[results.index(won)])
-
-
-@pytest.mark.exhaustive
-def test_the_lowest_client_that_is_allowed(hub, tmp_path):
-    """The same round trip with the oldest client that pyproject.toml allows."""
-    project = (ROOT / "pyproject.toml").read_text()
-    assert f'"huggingface-hub>={LOWEST.removesuffix(".0")}"' in project
-    target = tmp_path / "client"
-    pip = [sys.executable, "-m", "pip", "install", "-qq", "--no-compile", "--target", str(target)]
-    subprocess.run([*pip, f"huggingface_hub=={LOWEST}"], check=True)
-    old, new = (make_package(tmp_path / f"{v}", value=float(v)) for v in (1, 2))
-    with Worker(hub.url, tmp_path / "home", (target,)) as client:
-        assert client("state")["client"] == LOWEST
-        first = client(PUSH, old, "alice/low", tag="v1", token=ALICE)
-        second = client(PUSH, new, "alice/low", token=ALICE)
-        assert len(hub.requests("POST .*/commit/")) == 2
-        assert not client(PUSH, new, "alice/low", token=ALICE)["changed"]
-        for revision, value in [("v1", 1.0), (None, 2.0), (first["commit"][:8], 1.0)]:
-            pulled = client(PULL, "hf:alice/low", revision=revision, token=ALICE)
-            assert weight(pulled["path"]) == value
-        hub.fault("preupload", before=lambda: published(hub, "alice/low", value=7.0))
-        assert client.fail(PUSH, old, "alice/low", token=ALICE).kind == "PublishConflictError"
-        hub.fault("GET", times=9, status=503)
-        error = client.fail(PULL, "hf:alice/low", token=ALICE)
-        assert error.kind == "HubUnreachableError"
-        assert second["commit"] in error.text
-        hub.faults.clear()
-        assert hub.requests("xet-write-token")
-        assert hub.requests("xet-read-token")
-        blob = (Path(pulled["path"]) / "README.md").resolve()
-        blob.write_bytes(b"x" * blob.stat().st_size)
-        mended = client(PULL, "hf:alice/low", revision=first["commit"], token=ALICE)
-        assert folder_content(Path(mended["path"])) == folder_content(old)
-        for error in (client.fail(PULL, "hf:alice/low"), client.fail(PULL, "hf:alice/none")):
-            assert error.kind == "UnknownEntryError"
 
 
 TERMS = "extra_gated_prompt: |\n  For research only.\n  Nur für die Forschung.\n"

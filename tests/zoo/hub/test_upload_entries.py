@@ -1,7 +1,5 @@
 """``push --all`` with the real client, in its default settings, against the loopback Hub."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The accelerated copy of a model computes what torch does with the model itself."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -95,6 +95,7 @@ def test_points_of_low_score_are_left_out_if_there_are_scores(live):
     some = zoo.LivePredictor(load_without_detector(), min_score=limit)(blob(0))
     np.testing.assert_array_equal(np.isnan(some.xy[..., 0]), every.confidence < limit)
     model = make_model()
+    model.infers -= {"landmarks.score"}
     model.predict = lambda images, **_: Outputs(
         landmarks=Landmarks(xy=torch.zeros(len(images), 2, 2))
     )

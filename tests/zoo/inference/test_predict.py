@@ -1,7 +1,5 @@
 """keypoint-zoo predict: interruptions, gaps, several animals."""
 
-from __future__ import annotations
-
 import csv
 import json
 from dataclasses import replace

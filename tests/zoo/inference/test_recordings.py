@@ -1,7 +1,5 @@
 """zoo.predict on each kind of recording: its arrays, and the times of its frames."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sqlite3

@@ -1,7 +1,5 @@
 """Packages that refer to a frozen backbone on the Hub: saving, loading, checking and describing."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

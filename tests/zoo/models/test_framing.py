@@ -1,7 +1,5 @@
 """A model reads frames as its training frames were made: as a run, a package and an export."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import shutil

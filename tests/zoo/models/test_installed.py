@@ -1,7 +1,5 @@
 """Weights under the name of an entry: from a run, a package, a checkpoint or a Hub namespace."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Runs are models: their folder, their checkpoints, and how they differ from packages."""
 
-from __future__ import annotations
-
 import copy
 import json
 import sys

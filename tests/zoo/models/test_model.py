@@ -1,7 +1,5 @@
 """zoo.Model: a loaded model is both its pipeline and a typed object with metadata."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle

@@ -1,7 +1,5 @@
 """A run's folder becomes a package: what its description, scores and history say; tools/publish."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """model.predict of a loaded model: what it takes gives the same landmarks, the rest one line."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 

@@ -1,7 +1,5 @@
 """Images that move as videos do: the landmarks, the streaming, and the command."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import weakref

@@ -1,7 +1,5 @@
 """Several models on the same data, and one model by the protocols of several configs."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

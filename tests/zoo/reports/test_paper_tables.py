@@ -1,7 +1,5 @@
 """Printed tables: what they say of themselves, and the configs of their rows."""
 
-from __future__ import annotations
-
 import pytest
 
 from registry.config.loader import load_config

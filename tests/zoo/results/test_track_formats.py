@@ -1,7 +1,5 @@
 """Files of tracks, read back with the libraries of the tools that they are for."""
 
-from __future__ import annotations
-
 import json
 import tracemalloc
 from dataclasses import replace
@@ -62,8 +60,6 @@ def test_movement_reads_them(name, tmp_path):
         loaded = load_poses.from_dlc_file(file, fps=20)
     else:
         loaded = load_poses.from_sleap_file(file, fps=20)
-    # versions for older Python say "keypoints" and "individuals"
-    loaded = loaded.rename({name: name.rstrip("s") for name in loaded.dims if name.endswith("s")})
     position = loaded.position.transpose("time", "individual", "keypoint", "space")
     assert list(loaded["keypoint"].values) == tracks.names
     np.testing.assert_allclose(position.values[:, :1], tracks.xy, atol=1e-3)

@@ -1,7 +1,5 @@
 """compare: values of the command line, a run that was interrupted, and what the tables say."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """zoo.train and zoo.evaluate, as a notebook calls them."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

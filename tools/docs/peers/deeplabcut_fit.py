@@ -4,8 +4,6 @@ Run it in an environment of its own, with ``pip install deeplabcut``. ``adapt_se
 that differs from its defaults.
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from pathlib import Path

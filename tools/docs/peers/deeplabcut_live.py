@@ -10,8 +10,6 @@ speed does not depend on its weights. Dynamic cropping does depend on them, so a
 in for a crop that never loses the animal.
 """
 
-from __future__ import annotations
-
 import argparse
 import copy
 

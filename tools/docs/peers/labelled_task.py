@@ -4,8 +4,6 @@ A task is a folder with ``fit.csv`` and ``test.csv``. Each row of these has the 
 image within that folder, and then x and y of each keypoint in pixels; a hidden one is left empty.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 from pathlib import Path

@@ -9,8 +9,6 @@ It follows one person, and detects only when it has lost them. It prints the num
 a pose.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -9,8 +9,6 @@ The network is the U-Net for a single animal, on frames of a quarter of their si
 one step on arbitrary labels, since its speed does not depend on its weights.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -5,8 +5,6 @@ sleap-nn stops early, or before it would exceed ``--minutes``. ``make_config`` h
 from the config that sleap-nn proposes.
 """
 
-from __future__ import annotations
-
 import csv
 import time
 from pathlib import Path

@@ -1,13 +1,11 @@
 """Before the keypoint networks: decide whether a ``fit`` needs a detector, and train it."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 from torch import nn
@@ -50,7 +48,6 @@ from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
 from zoo.training.labels.label_table import LABELS_FILE
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
-T = TypeVar("T")
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
 NUM_UNLABELLED_FRAMES = 200
 MAX_CROP_SHARE = 0.9  # of a stored frame's longer side, for a new crop to be of use
@@ -278,7 +275,7 @@ def _digest(store: FrameStore, frames: Frames) -> str:
 def _is_complete(root: Path) -> bool:
     try:
         FrameStore(root)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 
@@ -316,5 +313,5 @@ def choose_thresholds(
     return thresholds
 
 
-def _sample(items: Sequence[T], count: int) -> list[T]:
+def _sample[T](items: Sequence[T], count: int) -> list[T]:
     return [items[i] for i in evenly_spaced(len(items), count)]

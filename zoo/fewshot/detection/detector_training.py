@@ -1,7 +1,5 @@
 """Give the detector's config the labelled whole frames, and train it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain

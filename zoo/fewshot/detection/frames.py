@@ -1,7 +1,5 @@
 """The whole frames behind a prepared set, where its instances are in them, and their crops."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -179,7 +177,7 @@ def crops_on_trunks(poses: Sequence[Array]) -> Array:
         return lengths / (crops[:, 2:] / 2)
 
     trunks = xy.mean(axis=1).filled()
-    is_trunk = distances(trunks).mean(axis=0).filled(np.inf) < TRUNK_RADIUS
+    is_trunk = np.ma.filled(distances(trunks).mean(axis=0), np.inf) < TRUNK_RADIUS
     if is_trunk.any():
         inner = xy[:, is_trunk].mean(axis=1)
         trunks = np.where(np.ma.getmaskarray(inner), trunks, inner.data)

@@ -1,7 +1,5 @@
 """Test a detector on frames that it has not seen: the whole chain, and whether crops pay."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterable, Mapping, Sequence

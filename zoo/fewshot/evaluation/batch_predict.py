@@ -1,7 +1,5 @@
 """Run a model on a list of frames, a few at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """After the last stage of a ``fit``: score the baselines, and gather the result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

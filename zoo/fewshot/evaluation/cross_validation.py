@@ -3,8 +3,6 @@
 A fold run is a model trained without one fold. Legend: F frames, J keypoints.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Choose how to combine the networks, and calibrate the result, on the held-out frames."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The result of a ``fit``: its expected errors, and the frame that is best labelled next."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Decide the schedule of a ``fit``: from the labels and the device, a budget or a stored plan."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Collection, Iterator

@@ -1,7 +1,5 @@
 """Derive the options of the training config from the labels: keypoints, flips and rotation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any

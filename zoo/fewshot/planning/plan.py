@@ -1,7 +1,5 @@
 """The runs of a ``fit``: one without each fold and one on all labels, or one with a split."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path

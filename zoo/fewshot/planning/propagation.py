@@ -3,8 +3,6 @@
 Legend: T keyframes, J keypoints, G cells along a side of the grid. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How much a ``fit`` trains, counted in steps, and the files that mark how far it has come."""
 
-from __future__ import annotations
-
 import json
 import math
 from dataclasses import asdict, dataclass, field, fields
@@ -141,11 +139,11 @@ class Schedule:
         return schedule
 
     def _check(self) -> None:
-        kinds = {"int": (int,), "bool": (bool,), "float": (int, float)}
+        kinds: dict[object, tuple[type, ...]] = {int: (int,), bool: (bool,), float: (int, float)}
         records: list[Any] = [self, *self.stages, *self.history]
         for each in records:
             for item in fields(each):
-                value, allowed = getattr(each, item.name), kinds.get(str(item.type))
+                value, allowed = getattr(each, item.name), kinds.get(item.type)
                 if allowed and not (type(value) in allowed and 0 <= value < math.inf):
                     raise ValueError(f"{item.name} is {value!r}")
         if not self.stages or not all(

@@ -1,7 +1,5 @@
 """Choose the networks of a ``fit``: their resolution and size, or those of its initial model."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Measure how fast this machine trains, and predict and show how long a ``fit`` will take."""
 
-from __future__ import annotations
-
 import math
 import sys
 import threading
@@ -201,7 +199,7 @@ def _time_steps(
 
     try:
         first = seconds(settings.batch_size)
-    except (ConfigError, RuntimeError, ValueError):
+    except ConfigError, RuntimeError, ValueError:
         # The parts do not fit each other or need real data; their training will say which.
         return UNKNOWN_STEP
     if not try_larger:

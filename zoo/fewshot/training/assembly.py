@@ -1,7 +1,5 @@
 """Choose the parts of the model of ``fit`` from its trained runs, and save it."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

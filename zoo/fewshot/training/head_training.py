@@ -1,7 +1,5 @@
 """Train the head on pretrained features, for each run and stage."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Label the unlabelled frames of a ``fit``: by tracking, or with the model of the last stage."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from itertools import product

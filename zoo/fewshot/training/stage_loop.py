@@ -1,7 +1,5 @@
 """Go through the stages of a ``fit``, and keep the best model so far in its folder."""
 
-from __future__ import annotations
-
 import gc
 import math
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Start a ``fit`` from the weights of an earlier model, whose keypoints may differ."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Describe what each animal looks like, by the colours under its pose, for a tracker."""
 
-from __future__ import annotations
-
 import cv2
 import numpy as np
 

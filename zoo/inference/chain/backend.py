@@ -1,12 +1,10 @@
 """Faster inference: accelerated light U-Nets, and batches side by side in threads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import chain, islice
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 from torch import nn
@@ -16,14 +14,13 @@ from components.layers.networks.light_unet import LightUNet
 from registry.runtime.precision import replace_modules, with_forward
 from registry.runtime.workers import map_ahead
 
-Module = TypeVar("Module", bound=nn.Module)
 Mapper = Callable[[Callable[[Any], Any], Iterable[Any]], Iterator[Any]]
 
 MIN_PASSES = 1500  # through a light U-Net; fewer do not repay its conversion
 MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
 
 
-def accelerate(model: Module) -> Module:
+def accelerate[Module: nn.Module](model: Module) -> Module:
     """Return a model that computes the same, up to rounding, in less time; for inference only.
 
     It shares the tensors of ``model``, which is not changed, and has the same state dict; later

@@ -4,8 +4,6 @@ With their number, the chain looks for a lost animal where it was, and needs the
 People are not counted, since one who leaves or is cut away is often followed by another.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

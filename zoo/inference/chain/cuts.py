@@ -1,7 +1,5 @@
 """Find the cuts of an edited video, and end every track at each of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, count, pairwise

@@ -1,7 +1,5 @@
 """What the stages of prediction pass on: the instances that were found in frames."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ trusted only if most points, and all sure joints of a person, arrive where the o
 keyframe has them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -4,8 +4,6 @@ That pose keeps the points off a neighbour, and spares most rotated copies and m
 Where the detector loses an animal, as under another one, it is looked for where it was.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise

@@ -1,11 +1,8 @@
 """Spare a network the frames between keyframes, as the detector of a single animal is spared."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from itertools import pairwise
-from typing import TypeVar
 
 import numpy as np
 
@@ -13,10 +10,8 @@ from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from registry.type_aliases import Array
 
-Found = TypeVar("Found")
 
-
-def bisect_frames(
+def bisect_frames[Found](
     compute: Callable[[list[int]], Sequence[Found]],
     fill: Callable[[int, int, Found, Found], Sequence[Found] | None],
     num_frames: int,

@@ -4,8 +4,6 @@ Two passes of Viterbi do so. The first exchanges the sides of whole poses. The s
 pair of joints two of the peaks of both their heatmaps, and avoids giving both the same one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import numpy as np

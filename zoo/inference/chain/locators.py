@@ -1,7 +1,5 @@
 """Detect and crop: say where the instances of frames are, and cut each out for the model."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The chain of a model: frames go through locator, crop and network, a few at a time."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

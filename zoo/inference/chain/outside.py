@@ -1,7 +1,5 @@
 """Find the keypoints that are not in the picture, although a network gives each one a place."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from components.ops.confidence import MIN_SCORE

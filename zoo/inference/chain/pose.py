@@ -1,7 +1,5 @@
 """Pose: run the model on crops, and return the peaks of its keypoints in pixels."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ An instance is clear if its own score or that of its keypoints is high. A faint 
 clear one explains it: in a video the same animal just before or after, in an image one it touches.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from registry.assignment import match

@@ -6,8 +6,6 @@ row of little-endian float32: score, side, peaks and perhaps appearance. Any mas
 its window, its length and a PNG file.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import io

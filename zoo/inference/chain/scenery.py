@@ -4,8 +4,6 @@ A detector that is given a number of animals settles on a pellet or a shelter wh
 Such an object looks the same while all animals are seen elsewhere. A sleeping animal does not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

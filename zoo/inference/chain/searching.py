@@ -1,7 +1,5 @@
 """The chain of a model whose locator is a search, which looks at squares until a pose is clear."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

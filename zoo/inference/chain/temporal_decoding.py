@@ -3,8 +3,6 @@
 This undoes short swaps, as when a leg is taken for another leg.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 

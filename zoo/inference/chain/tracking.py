@@ -1,7 +1,5 @@
 """Track: say which individual each instance is, in a whole recording or frame by frame."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import count

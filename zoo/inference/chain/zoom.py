@@ -1,7 +1,5 @@
 """Find out how large the animals of a recording are, relative to those of the training frames."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from itertools import islice

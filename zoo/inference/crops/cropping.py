@@ -1,7 +1,5 @@
 """How a model's subjects are cut out of a recording: as those of its training set were."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The clips of a prepared set or of a subject finder, as the recordings that they were cut from."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Sequence
 from functools import cached_property

@@ -1,7 +1,5 @@
 """What prediction reads of the clips that were cut from recordings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Protocol

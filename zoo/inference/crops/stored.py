@@ -1,7 +1,5 @@
 """Crops that the command keeps as a prepared set, so that it searches a recording only once."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 from collections.abc import Iterator
@@ -84,7 +82,7 @@ def _is_superseded(folder: Path, cropping: Cropping) -> bool:
         return False
     try:
         about = FrameStore(folder).about
-    except (OSError, ValueError):  # `prepare` goes on with an interrupted set
+    except OSError, ValueError:  # `prepare` goes on with an interrupted set
         return False
     options = about["options"]
     is_other = (options.get("crop_scale"), about["image_size"]) != (cropping.scale, cropping.size)

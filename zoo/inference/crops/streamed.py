@@ -4,8 +4,6 @@ They go through the size and the compression of a prepared set, since a model ha
 images, and so that ``zoo.predict`` gives the same points as the command.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ The model is compared with the files in the Hub client's cache, where training o
 them; saving never downloads.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass

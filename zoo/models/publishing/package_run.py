@@ -1,8 +1,6 @@
 """Turning the folder of a training run into a package, with its history and scores."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -87,7 +85,7 @@ def package_run(
     is_other = dtype is not None or checkpoint_file != last_checkpoint  # than metrics.json is of
     if is_other and cfg.get("evaluate"):
         rows = evaluate(model, cfg, selection=checkpoint_file.stem, start=read_start(saved))
-        scores: Scores = rows, datetime.now(timezone.utc)
+        scores: Scores = rows, datetime.now(UTC)
     elif (work_dir / "metrics.json").is_file() and provenance.has_stale_scores(work_dir):
         raise ConfigError(
             f"{work_dir / 'metrics.json'} is of other weights than {checkpoint_file}. Delete it, "

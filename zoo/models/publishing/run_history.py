@@ -1,7 +1,5 @@
 """What a package says about its weights: read from their run, or inherited from a package."""
 
-from __future__ import annotations
-
 import io
 import json
 import math
@@ -11,7 +9,7 @@ import subprocess
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -103,7 +101,7 @@ def read_history(
         and not provenance.has_stale_scores(work_dir)
     ):
         scores = read_scores(work_dir / "metrics.json")
-    rows, date = scores or ((), datetime.now(timezone.utc))
+    rows, date = scores or ((), datetime.now(UTC))
     record = read_run_record(saved, work_dir)
     entries = index.all_entries()
     names = (n.replace("_", "-") for n in (name, record.config or "", work_dir.resolve().name))
@@ -161,8 +159,8 @@ def read_history(
 def read_scores(file: Path) -> Scores:
     """Return the scores of a metrics.json, if it exists; raise ConfigError if it is not JSON."""
     if not file.is_file():
-        return (), datetime.now(timezone.utc)
-    modified = datetime.fromtimestamp(file.stat().st_mtime, timezone.utc)
+        return (), datetime.now(UTC)
+    modified = datetime.fromtimestamp(file.stat().st_mtime, UTC)
     try:
         return json.loads(file.read_text("utf-8")), modified
     except ValueError as error:

@@ -1,7 +1,5 @@
 """Writing a model as a package."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import tempfile

@@ -1,7 +1,5 @@
 """Read and write the table of hand-placed keypoints of a prepared dataset."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import io

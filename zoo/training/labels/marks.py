@@ -4,8 +4,6 @@ The table cannot hold either. A row without points there is a frame without labe
 an animal. An empty cell is a hidden point, unless it is listed as neither placed nor hidden.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

@@ -3,8 +3,6 @@
 Format: docs.cvat.ai/docs/other/xml_format.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Format: labelstud.io/tags/keypointlabels.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

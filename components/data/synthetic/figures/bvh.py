@@ -3,8 +3,6 @@
 pybvh 0.9 is no option: it refuses position channels below the root, and names with spaces.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Project the points of posed figures, keep the nearest one in each pixel, and light it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Find the joints of a skeleton among those of a file, whatever program has named them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -3,8 +3,6 @@
 Legend: N poses, J joints of the skeleton, of which those that a file lacks are NaN.
 """
 
-from __future__ import annotations
-
 import os
 import zipfile
 from collections import defaultdict

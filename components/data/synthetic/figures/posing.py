@@ -1,7 +1,5 @@
 """Poses of a skeleton as rotations of its joints: from motion capture, or from joint limits."""
 
-from __future__ import annotations
-
 import numpy as np
 from scipy.spatial.transform import Rotation
 

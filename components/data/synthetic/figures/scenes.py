@@ -1,7 +1,5 @@
 """A clip of figures: who is in it, how they move, and the camera that sees them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -144,7 +142,7 @@ class Scene:
         count = 1 if setting.frames == 1 else 2 + (setting.frames - 1) // FRAMES_PER_POSE
         poses = [random_pose(skeleton, setting.recorded, rng) for _ in range(count)]
         yaw = rng.choice((-1, 1)) * rng.normal(setting.azimuth, 40)
-        yaw = yaw if rng.random() < USUAL_VIEW_SHARE else rng.uniform(-180, 180)
+        yaw = yaw if rng.random() < USUAL_VIEW_SHARE else np.float64(rng.uniform(-180, 180))
         roll = rng.normal(0, 100 if rng.random() < TUMBLING_SHARE else 9)
         turn = Rotation.from_euler("yxz", (yaw, rng.normal(6, 11), roll), degrees=True)
         if setting.is_studio:

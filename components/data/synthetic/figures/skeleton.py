@@ -1,7 +1,5 @@
 """The description of a species: its joints, the limbs between them, and what covers these."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -312,7 +310,7 @@ def _names(value: Any, key: str) -> list[str]:
 def _numbers(value: Any, key: str, shape: tuple[int, ...] = (-1,)) -> Array:
     try:
         numbers = np.array(value, float, ndmin=1)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         numbers = np.empty(0)
     fits = numbers.ndim == len(shape) and all(n in (-1, m) for n, m in zip(shape, numbers.shape))
     if not (fits and numbers.size and np.isfinite(numbers).all()):

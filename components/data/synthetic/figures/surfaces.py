@@ -1,7 +1,5 @@
 """The surface of one figure, as coloured points that lie closer together than pixels."""
 
-from __future__ import annotations
-
 import math
 import string
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Legend: N poses, J joints of the skeleton, of which those that a file lacks are NaN.
 """
 
-from __future__ import annotations
-
 import numpy as np
 from scipy.spatial.transform import Rotation
 

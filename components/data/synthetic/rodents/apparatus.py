@@ -3,8 +3,6 @@
 Positions are complex pixels, and `unit` is the number of pixels per body length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

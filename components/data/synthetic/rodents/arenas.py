@@ -1,7 +1,5 @@
 """The surroundings of generated rodents: floors, walls, droppings and objects."""
 
-from __future__ import annotations
-
 import math
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """How generated rodents move: bouts of walking, sniffing, turning, rearing and grooming."""
 
-from __future__ import annotations
-
 import cmath
 import math
 from collections.abc import Sequence

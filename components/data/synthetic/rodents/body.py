@@ -5,8 +5,6 @@ an animal that heads along h is -ih. Lengths are in body lengths: from the snout
 tail of a walking animal.
 """
 
-from __future__ import annotations
-
 import cmath
 import math
 from typing import NamedTuple

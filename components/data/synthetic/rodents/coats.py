@@ -1,7 +1,5 @@
 """The colours of a rodent: its fur, its bare skin, and what an experimenter has put on it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import cv2

@@ -1,7 +1,5 @@
 """Draw a posed rodent as a sprite, and lay sprites, shadows and reflections on an image."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 
@@ -162,7 +160,10 @@ def _draw_fur(body: Body, coat: Coat, light: Light, extent: Array) -> Sprite:
     lit = (normal * light.direction.conjugate()).real + upward
     lit = np.clip(lit / math.hypot(1, abs(light.direction)), 0, 1)
     fields = [place.real, place.imag, depth.max(axis=0), lit]
-    u, v, depth, lit = (cv2.resize(each.astype(np.float32), (width, height)) for each in fields)
+    u, v, depth, lit = (
+        np.asarray(cv2.resize(each.astype(np.float32), (width, height)), np.float32)
+        for each in fields
+    )
 
     zoom = math.ceil(body.length / TEXELS)  # so that no texel is larger than a pixel
     fur = cv2.resize(coat.fur, None, fx=zoom, fy=zoom)

@@ -1,7 +1,5 @@
 """One generated recording of rodents: an arena, its animals and their motion, and a camera."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Legend: T keyframes, G cells along a side of the grid of `point_tracker`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import cv2

@@ -1,18 +1,14 @@
 """The static background of a clip: the median of its frames, aligned for camera motion."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from itertools import pairwise
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import cv2
 import numpy as np
 
 from registry.type_aliases import Array
-
-T = TypeVar("T")
 
 NUM_SAMPLES = 24  # frames whose median is the background
 MAX_SIDE = 1024  # pixels of the background image; anything beyond is cut off
@@ -122,7 +118,9 @@ def _colour_distance(frame: Array, image: Array) -> Array:
     return np.abs(frame.astype(np.int16) - image).max(axis=-1)
 
 
-def lru_get(cache: OrderedDict[int, T], clip: int, compute: Callable[[int], T], max_size: int) -> T:
+def lru_get[T](
+    cache: OrderedDict[int, T], clip: int, compute: Callable[[int], T], max_size: int
+) -> T:
     """Return cache[clip], computed if missing; evict the least recently used item if full."""
     if clip not in cache:
         cache[clip] = compute(clip)

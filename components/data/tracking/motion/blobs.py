@@ -1,7 +1,5 @@
 """Connected regions of a foreground mask: find, compare and merge them. Sizes are in pixels."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

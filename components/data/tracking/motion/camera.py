@@ -3,8 +3,6 @@
 Frames are the downscaled ones of `foreground`, (H, W, 3) uint8 RGB.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -101,7 +99,7 @@ def _unchanged_share(first: Array, second: Array) -> float:
     change = cv2.resize(np.abs(edges - others), size, interpolation=cv2.INTER_AREA)
     has_edges = strength > MIN_EDGE_STRENGTH
     is_unchanged = change < MAX_EDGE_CHANGE * strength
-    return float((has_edges & is_unchanged).sum() / max(has_edges.sum(), 1))
+    return float((has_edges & is_unchanged).sum() / max(int(has_edges.sum()), 1))
 
 
 def _aligns_edges(first: Array, second: Array, transform: Array) -> bool:

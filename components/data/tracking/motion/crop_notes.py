@@ -1,7 +1,5 @@
 """Tell the user in which frames an automatic crop is disturbed or unsure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 import numpy as np

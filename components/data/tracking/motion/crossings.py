@@ -11,8 +11,6 @@ Legend: T keyframes, J points, C features, G cells along a side of the grid. Coo
 [-1, 1].
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from statistics import fmean

@@ -1,7 +1,5 @@
 """Find the cuts and the plain bars of a recording, and tell it from unrelated photographs."""
 
-from __future__ import annotations
-
 import math
 from array import array
 from bisect import bisect_right, insort

@@ -4,8 +4,6 @@ Everything here works on downscaled frames (H, W, 3) uint8 RGB, whose longer sid
 `ANALYSIS_SIZE` pixels; sizes and positions are in their pixels.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
@@ -217,7 +215,8 @@ def isolate_subject(
             x, y, w, h = subject[:4]
             is_subject = (left >= x) & (left + width <= x + w)
             is_subject &= (top >= y) & (top + height <= y + h)
-            overlaps = np.bincount(labels[y : y + h, x : x + w].ravel(), minlength=len(stats))
+            inside = np.asarray(labels[y : y + h, x : x + w], np.int32)
+            overlaps = np.bincount(inside.ravel(), minlength=len(stats))
             overlaps[0] = 0
             is_subject |= overlaps > subject.area / 2  # also if a hand touches it
             is_other = ~is_subject & (area >= MIN_SUBJECT_AREA_RATIO * subject.area)

@@ -1,7 +1,5 @@
 """Keep decoded frames in temporary files, so that a recording is decoded only once."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import shutil

@@ -5,8 +5,6 @@ can be followed there from a frame in which it does not. Its reflection in a wal
 and is no larger. Sizes are in downscaled pixels.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Sequence
 

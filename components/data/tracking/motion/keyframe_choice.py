@@ -1,11 +1,8 @@
 """Choose the frames that a slow network sees. Importing this module does not load torch."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
-from typing import TypeVar
 
 import numpy as np
 
@@ -15,10 +12,9 @@ MAX_KEYFRAME_STEP = 4  # frames; over more, the optical flow loses the limbs
 SPAN_LENGTH = 8  # consecutive keyframes, where the clips are too long to be followed whole
 
 FrameId = tuple[int, int]  # the number of a clip, and the position in it
-T = TypeVar("T")
 
 
-def sample_evenly(frames: Sequence[T], count: int) -> list[T]:
+def sample_evenly[T](frames: Sequence[T], count: int) -> list[T]:
     """Return evenly spaced frames, off the ends, where a subject may enter or leave."""
     indices = np.unique(((np.arange(count) + 0.5) * len(frames) / count).astype(int))
     return [frames[index] for index in indices]

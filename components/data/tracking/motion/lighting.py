@@ -4,8 +4,6 @@ Light multiplies the background, by a factor that varies smoothly over the image
 the background, and has a sharp outline. Frames are (H, W, 3) uint8 RGB.
 """
 
-from __future__ import annotations
-
 import cv2
 import numpy as np
 
@@ -97,10 +95,11 @@ def find_sharp_regions(frame: Array, background: Array, shadow: Array, threshold
     # the shadow as outside. The factor converts them to grey levels in full light.
     steps = cv2.morphologyEx(cv2.log(gray / reference), cv2.MORPH_GRADIENT, _SQUARE)
     is_smooth = steps * cv2.erode(reference, _SQUARE) < threshold
-    count, labels = cv2.connectedComponents(is_smooth.astype(np.uint8), connectivity=4)
+    count, parts = cv2.connectedComponents(is_smooth.astype(np.uint8), connectivity=4)
+    labels = np.asarray(parts, np.int32)
     is_light = np.bincount(labels[shadow == 0], minlength=count) > 0
     is_light[0] = False  # the label of the outlines
     if count > 1:  # the shadow may leave nothing outside
         is_light[1 + np.bincount(labels.ravel())[1:].argmax()] = True
     # the gradient widens each outline by a pixel
-    return np.asarray(cv2.erode((~is_light).astype(np.uint8)[np.asarray(labels)], _SQUARE) & shadow)
+    return np.asarray(cv2.erode((~is_light).astype(np.uint8)[labels], _SQUARE) & shadow)

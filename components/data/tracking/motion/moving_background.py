@@ -5,8 +5,6 @@ Its path is the camera's homography, plus the optical flow that is left around t
 allows for parallax.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from typing import NamedTuple

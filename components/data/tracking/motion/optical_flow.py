@@ -5,8 +5,6 @@ gaps, h, w, 2) float16: the displacement of each pixel of a frame to its positio
 partner at that gap, (x, y) in normalized units.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Sequence

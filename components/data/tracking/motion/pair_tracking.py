@@ -7,8 +7,6 @@ its position and velocity, and a beam search finds the best way to share out eac
 Legend: T keyframes, M peaks of each, B hypotheses, A assignments. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 from itertools import product
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Legend: T keyframes, J points, P pairs, G cells along a side of the grid. Coordi
 [-1, 1].
 """
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import torch

@@ -7,8 +7,6 @@ possible, so a paw is found again after it has passed behind another.
 Legend: T keyframes, J points, G cells along a side of the grid. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from functools import cached_property

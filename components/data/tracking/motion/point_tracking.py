@@ -1,7 +1,5 @@
 """Track points from frame to frame with sparse optical flow."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 

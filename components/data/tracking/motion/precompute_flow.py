@@ -1,7 +1,5 @@
 """Optical flow of a dataset's frames, computed once and kept in files: one per clip."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

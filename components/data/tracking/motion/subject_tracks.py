@@ -4,8 +4,6 @@ Sizes are in pixels of the downscaled frames of `foreground`. A subject's length
 of its bounding box.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ are then learned from all keyframes, and they are followed again.
 Legend: T keyframes, K points, G cells along a side of the grid. Coordinates are in [-1, 1].
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import NamedTuple

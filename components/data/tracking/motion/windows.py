@@ -3,8 +3,6 @@
 A box or a window is (left, top, width, height); see :mod:`registry.subjects`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import cv2

@@ -1,7 +1,5 @@
 """The frames that a student learns from, each with its teacher's mask and points."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

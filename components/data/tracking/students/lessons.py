@@ -7,8 +7,6 @@ therefore agree with those that descend from the user's choice. Whatever else th
 detector sees beside such a mask is a *rival*, which the student learns to leave alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, islice, pairwise

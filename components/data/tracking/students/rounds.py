@@ -4,8 +4,6 @@ The folder has ``round_N`` for each round. There, ``examples.npz`` marks that th
 and the rest is an ordinary run.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Mapping
@@ -90,7 +88,7 @@ def _give_lessons(lessons: Lessons, observer: Observer, count: int, name: str) -
 
 
 @torch.inference_mode(False)  # the caller may only want to predict
-@torch.enable_grad()  # type: ignore[untyped-decorator]
+@torch.enable_grad()
 def _train(cfg: Mapping[str, Any], folder: Path) -> Observer:
     file = folder / "last.pth"
     if not file.is_file() or checkpoint.load(file)["iteration"] < cfg["train"]["iterations"]:

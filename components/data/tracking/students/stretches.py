@@ -1,7 +1,5 @@
 """The stretches of a recording in which a model is unsure of its subject."""
 
-from __future__ import annotations
-
 import numpy as np
 from scipy.ndimage import binary_closing, maximum_filter1d
 

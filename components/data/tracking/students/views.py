@@ -5,8 +5,6 @@ The rest teach the student to search: they show another place of the frame at an
 what resembles the subject, or a *decoy*, which has the subject's outline but not its looks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

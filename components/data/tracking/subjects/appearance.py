@@ -1,7 +1,5 @@
 """Tell by its colours whether a mask shows the subject that other masks have shown."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import cv2

@@ -1,7 +1,5 @@
 """Say where a finder's subject is not surely the one that a user has chosen, or a model learned."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Decide which patches of the keyframes show the subject, from motion, attention and a prompt."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

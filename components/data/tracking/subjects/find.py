@@ -1,7 +1,5 @@
 """Run a subject finder on a recording, and complete its answer. All commands go through here."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import count, pairwise, repeat

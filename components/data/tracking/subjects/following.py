@@ -4,8 +4,6 @@ The segmenter gets a window around the subject's last place, so that its few pix
 and tails, and so that it cannot pass to a similar subject far away.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -70,7 +68,7 @@ def measure_stability(segmenter: Any, keyframe: Keyframe, box: Box) -> float:
     This is the stability score of Kirillov et al., Segment Anything, 2023.
     """
     logits, _ = _start(segmenter, keyframe, [Prompt(box, keyframe.number)])
-    return float((logits > STABILITY_OFFSET).sum() / max((logits > -STABILITY_OFFSET).sum(), 1))
+    return int((logits > STABILITY_OFFSET).sum()) / max(int((logits > -STABILITY_OFFSET).sum()), 1)
 
 
 def segment_box(segmenter: Any, keyframe: Keyframe, box: Box) -> Mask | None:

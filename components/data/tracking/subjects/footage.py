@@ -1,7 +1,5 @@
 """A recording as a subject finder gets it; one pass over its frames measures the camera."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Find the subjects of one region of a recording."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The few frames of a recording on which networks run, and what moves in them."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """Let a search run only as long as it needs no network, so that it needs no room on a GPU."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

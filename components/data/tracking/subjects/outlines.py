@@ -1,7 +1,5 @@
 """From the coarse masks of keyframes to outlines: look closer, and then snap to the colours."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any

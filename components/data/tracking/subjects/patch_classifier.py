@@ -1,7 +1,5 @@
 """Turn noisy labels of image patches into clean scores, by regressing them on the features."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Carry the masks of keyframes to the frames between them, along the optical flow."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice, pairwise
 

@@ -1,7 +1,5 @@
 """Decide which finder takes a recording: the cheapest one that suits it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What ``--subject`` says: which subjects to take, and where they are."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Find the masks of the selected subjects in the keyframes, one shot after another."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import defaultdict

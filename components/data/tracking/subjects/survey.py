@@ -1,7 +1,5 @@
 """Look at a few keyframes of a shot, to name its subjects and to rank them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Link the masks of a subject into tracks, and say where it was lost or may have changed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 
@@ -91,7 +89,7 @@ def describe_missing(
     hidden.difference_update(skipped)
     if hidden:
         message = "a subject is briefly lost in {places}; these stay in its clip without a mask."
-        places = format_frames(sorted(hidden))
+        places = format_frames(sorted(map(int, hidden)))
         findings.append(Finding("subject_hidden", message, "info", places=places))
     return findings
 

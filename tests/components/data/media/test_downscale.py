@@ -1,7 +1,5 @@
 """Frames that are downscaled before their colour conversion match those downscaled after it."""
 
-from __future__ import annotations
-
 import subprocess
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Assembling a card from its sections, and reading back what a new card keeps of an old one."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -3,8 +3,6 @@
 Names and texts may come from anywhere, so each is escaped.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence
