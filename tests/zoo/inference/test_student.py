@@ -102,6 +102,20 @@ def test_a_speck_in_the_colours_of_the_subject_is_not_taken_for_it(model):
     assert Observer(model, 64).look(frame, (97, 37, 46, 46)).is_sure
 
 
+def test_a_search_is_less_sure_of_what_is_smaller_than_in_any_lesson():
+    student = make_colour_student()
+    [frame] = draw(lambda t: (120, 60), 1)
+    far = np.pad(frame, ((0, 0), (0, 100), (0, 0)), mode="edge")
+    student.smallest_window.fill_(0.05)
+    as_taught = Observer(student, 64).search(far)
+    student.smallest_window.fill_(0.22)
+    observer = Observer(student, 64)
+    smaller = observer.search(far)
+    assert smaller.presence < 0.85 * as_taught.presence
+    # Once found, it is followed without that doubt.
+    assert observer.look_after(far, smaller).presence == pytest.approx(as_taught.presence, abs=0.05)
+
+
 def test_a_window_does_not_shrink_below_what_the_area_asks_for():
     student = make_colour_student()
     student.area_scale.fill_(2.5)

@@ -1,7 +1,5 @@
 """Follow a subject with its student alone: each window comes from the mask of the frame before."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice, product
@@ -124,7 +122,16 @@ class Observer:
 
     def search(self, frame: Array) -> Sighting | None:
         """Return the likeliest sighting in a whole frame, however unsure it is."""
-        return max(self.list_candidates(frame), key=lambda each: each.presence, default=None)
+        # Of the many specks in a frame, one looks like the subject by chance. So what is smaller
+        # than in any lesson must be the surer, and at the least side beyond all doubt.
+        taught_side = self._get_least_side(frame) / MIN_WINDOW
+
+        def weigh(found: Sighting) -> Sighting:
+            share = min(self._measure_side(found) / taught_side, 1)
+            return found._replace(presence=found.presence * math.sqrt(share))
+
+        candidates = map(weigh, self.list_candidates(frame))
+        return max(candidates, key=lambda each: each.presence, default=None)
 
     def list_candidates(self, frame: Array) -> list[Sighting]:
         """Return the few things in a whole frame that are most like the subject; some repeat."""
