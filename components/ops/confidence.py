@@ -11,6 +11,8 @@ from components.ops.grid import at_least_float32, axis
 from components.ops.image.isotropic import aspect_ratio, axis_scales
 
 MIN_SCORE = 1e-4
+ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
+MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
 UNIFORM_VARIANCE = 2 / 3  # variance, both axes together, of a uniform map
 WINDOW_STD = 0.07  # standard deviation of the window around a landmark; the image is 2 wide
 

@@ -59,7 +59,7 @@ class Search:
         if not len(estimates.scores) and self.chain.detection.is_top_down:
             message = "{name}: no {noun} was found. If it shows one, it needs labels."
             if noun is PERSON:
-                message += " The bundled models often miss people whose waist is not in the frame."
+                message += " The bundled models often miss people whose chest is not in the frame."
             write_line(Finding("nothing_found", message, "info", name=name, noun=noun.one))
         is_whole = is_video and not recording.is_prepared and self.chain.region is None
         if is_whole and (turn := find_turn(self.chain, estimates, recording.sample)):

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from components.ops.confidence import ABSENT_SCORE, MIN_SHOWN_SHARE
 from registry.protocols import InstanceDetector
 from registry.type_aliases import Array
 
@@ -37,6 +38,7 @@ FILLED_SHARE = 0.74  # of a crop's side by a person's joints, as in training
 LARGE_SHARE, SMALL_SHARES = 0.6, (0.25, 0.1)
 MIN_SOUGHT_SIDE = 48  # pixels; a smaller person has no clear joints
 MIN_DETECTION_SCORE, SURE_DETECTION_SCORE = 0.12, 0.35
+COMPANION_SCORE_RATIO = 0.5  # to the best score, from which a square is always worth a look
 
 MAX_SLIDE = 0.4  # between two squares along an oblong picture, in their side
 
@@ -85,8 +87,15 @@ Look = Callable[[Square], Array]  # gives the peaks of a `Sighting`
 
 
 def rate_poses(scores: Array) -> Array:
-    """Return the mean of the better half of keypoint scores (..., K); the rest may be hidden."""
-    return np.asarray(np.sort(scores)[..., scores.shape[-1] // 2 :].mean(axis=-1))
+    """Return the mean of the better half of keypoint scores (..., K); the rest may be hidden.
+
+    Keypoints of which there is no trace do not count, so that a person can end at the chest. But
+    the mean is always over `MIN_SHOWN_SHARE` of them at least.
+    """
+    num_shown = (scores >= ABSENT_SCORE).sum(axis=-1, keepdims=True)
+    count = np.maximum(num_shown / 2, MIN_SHOWN_SHARE * scores.shape[-1])
+    is_counted = np.arange(scores.shape[-1]) < count
+    return np.asarray(np.flip(np.sort(scores), axis=-1).mean(axis=-1, where=is_counted))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,7 +126,7 @@ class PoseSearch(ABC):
             again = self._look_closely(look, Proposal(near, self.min_rating, True))
             if again.rating >= self.min_rating:
                 return [again]
-        found = list[Sighting]()
+        found, doubtful = list[Sighting](), list[Sighting]()
         for proposals in self._propose(image, found, count or 1):
             num_misses = 0
             for proposal in proposals:
@@ -128,9 +137,15 @@ class PoseSearch(ABC):
                 sighting = self._look_closely(look, proposal)
                 if sighting.rating >= proposal.min_rating:
                     _add_or_improve(found, self._widen(look, sighting, proposal, size))
+                elif sighting.rating >= self.min_rating:
+                    doubtful.append(sighting)
                 else:
                     num_misses += 1
-        return sorted(found, key=lambda each: -_measure_prominence(each, size))[:count]
+        found.sort(key=lambda each: -_measure_prominence(each, size))
+        if found:  # a subject that is clear is a reason to expect others
+            for sighting in doubtful:
+                _add_or_improve(found, sighting)
+        return found[:count]
 
     @abstractmethod
     def _propose(
@@ -210,10 +225,11 @@ class PersonSearch(PoseSearch):
         usual = self.detector.crop_sides[1] if self.detector.crop_sides else max(image.shape)
         [found] = self.detector.find_instances([image], MIN_DETECTION_SCORE, side / usual)
         squares = map(Square, found.centers, found.sides.tolist())
-        return [
-            Proposal(square, MIN_UNAIDED_RATING if is_faint else MIN_PERSON_RATING, False, is_faint)
-            for square, is_faint in zip(squares, (found.scores < SURE_DETECTION_SCORE).tolist())
-        ]
+        ratings = np.where(found.scores < SURE_DETECTION_SCORE, MIN_UNAIDED_RATING, self.min_rating)
+        # People who stand close together all get low scores.
+        least = min(SURE_DETECTION_SCORE, COMPANION_SCORE_RATIO * found.scores.max(initial=0))
+        rows = zip(squares, ratings.tolist(), (found.scores < least).tolist())
+        return [Proposal(square, rating, is_faint=is_faint) for square, rating, is_faint in rows]
 
     def _fit_square(self, sighting: Sighting) -> Square:
         low, high = sighting.extent

@@ -2,12 +2,10 @@
 
 import numpy as np
 
-from components.ops.confidence import MIN_SCORE
+from components.ops.confidence import ABSENT_SCORE, MIN_SCORE, MIN_SHOWN_SHARE
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 
-ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
-MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
 NOT_FOUND_SCORE = 1.01 * MIN_SCORE  # by which a model says that it has no subject; with rounding
 MARGIN_PX = 1.0  # a point on the edge of the picture may be found so far beyond it
 
