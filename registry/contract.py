@@ -159,7 +159,8 @@ def need(obj: Any, name: str, produced_by: str = "") -> Any:
         value = (value or {}).get(key)
     if value is None:
         prefix = "" if obj is None else f"{type(obj).__name__}."
-        source = produced_by or get_producer(type(obj), field_name) or "a part of the pipeline"
+        known = "" if obj is None else get_producer(type(obj), field_name)
+        source = produced_by or known or "a part of the pipeline"
         raise MissingFieldError(
             f"{prefix}{name} is missing; it is produced by {source}. "
             "Add that component to the config, or remove what needs it."

@@ -32,7 +32,7 @@ class Alignment(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks")
         warp = need(batch, "warp")
-        prob, view_prob = need(outputs.landmarks, "prob"), need(view, "prob")
+        prob, view_prob = need(outputs, "landmarks.prob"), need(view, "prob")
         height, width = prob.shape[-2:]
         positions = plane(height, width, like=prob)[None]
         view_positions = warp.grid(*view_prob.shape[-2:])

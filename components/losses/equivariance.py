@@ -35,7 +35,7 @@ class Equivariance(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks")
         warp = need(batch, "warp")
-        mean, cov = moments(need(outputs.landmarks, "prob"))
+        mean, cov = moments(need(outputs, "landmarks.prob"))
         prob = need(view, "prob")
         mapped_mean, mapped_cov = mapped_moments(prob, warp.grid(*prob.shape[-2:]))
         # 1e-6 keeps the gradient of sqrt finite where both covariances are equal

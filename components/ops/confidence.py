@@ -10,7 +10,8 @@ from torch import Tensor
 from components.ops.grid import at_least_float32, axis
 from components.ops.image.isotropic import aspect_ratio, axis_scales
 
-MIN_SCORE = 1e-4
+MIN_SCORE = 1e-4  # a model that gives it to all points says that it has found no subject
+VAGUE_SCORE = 2 * MIN_SCORE  # the least for a point that is only unclear
 ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
 MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
 UNIFORM_VARIANCE = 2 / 3  # variance, both axes together, of a uniform map
@@ -26,10 +27,10 @@ def concentration(variance: Tensor) -> Tensor:
     Shapes:
         (B, K) -> (B, K)
     Range:
-        1 for a single pixel, 0.0001 for a uniform map and for one in two far corners; no gradient
+        1 for a single pixel, 0.0002 for a uniform map and for one in two far corners; no gradient
     """
     spread = (at_least_float32(variance.detach()).clamp_min(0) / UNIFORM_VARIANCE).sqrt()
-    return (1 - spread).clamp_min(MIN_SCORE)
+    return (1 - spread).clamp_min(VAGUE_SCORE)
 
 
 def agreement(xy: Tensor, pose_image: Tensor, drawn: Tensor) -> Tensor:
@@ -40,7 +41,7 @@ def agreement(xy: Tensor, pose_image: Tensor, drawn: Tensor) -> Tensor:
     Shapes:
         xy (B, K, 2), pose_image (B, 1, H, W), drawn (B, 1, H, W) -> (B, K)
     Range:
-        images in [-1, 1]; 1 where they agree, 0.0001 where they differ by half the range or more;
+        images in [-1, 1]; 1 where they agree, 0.0002 where they differ by half the range or more;
         no gradient
     """
     xy = at_least_float32(xy.detach())
@@ -51,4 +52,4 @@ def agreement(xy: Tensor, pose_image: Tensor, drawn: Tensor) -> Tensor:
     weights_x = torch.softmax(-((x - xy[..., :1]) ** 2) / (2 * std_x**2), dim=-1)  # (B, K, W)
     weights_y = torch.softmax(-((y - xy[..., 1:]) ** 2) / (2 * std_y**2), dim=-1)
     rows = (difference * weights_x[:, :, None]).sum(dim=-1)  # (B, K, H)
-    return (1 - (rows * weights_y).sum(dim=-1)).clamp_min(MIN_SCORE)
+    return (1 - (rows * weights_y).sum(dim=-1)).clamp_min(VAGUE_SCORE)

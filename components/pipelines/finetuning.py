@@ -32,6 +32,7 @@ class Finetuning(FrozenFeatures):
     """
 
     training_only = ()  # type: ignore[assignment]
+    trains_backbone = True
 
     def __init__(
         self, *, encoder: Encoder, bottleneck: Bottleneck, frozen_share: float = 0.5

@@ -52,6 +52,7 @@ class FrozenFeatures(Detector):
     """
 
     frozen_parts = ("teacher",)
+    trains_backbone = False
     connect_parts = None  # its encoders are not plainly called on the image
     training_only = ("augmentation", "teacher", "teacher_warp")
 
@@ -71,7 +72,7 @@ class FrozenFeatures(Detector):
         self.encoder: Any
         if not hasattr(encoder, "read_out"):
             raise ValueError("the encoder must be encoders/fusion. Replace its backbone instead.")
-        if not getattr(self.encoder.backbone, "frozen", True):
+        if not (self.trains_backbone or getattr(self.encoder.backbone, "frozen", True)):
             raise ValueError("the features are computed once, so the backbone must be frozen.")
         if teacher is not None and teacher_warp is None:
             raise ValueError("a teacher needs a teacher_warp, such as warps/similarity.")

@@ -225,22 +225,22 @@ WEIGHT, BIAS = "encoder.layers.0.weight", "encoder.layers.0.bias"
 @pytest.mark.parametrize(
     ("change", "words"),
     [
-        (lambda state: state.pop(BIAS), f"1 missing ({BIAS})."),
-        (lambda state: state.update(extra=torch.zeros(2)), "1 unexpected (extra)."),
+        (lambda state: state.pop(BIAS), f"missing {BIAS}."),
+        (lambda state: state.update(extra=torch.zeros(2)), "unexpected extra."),
         (
             lambda state: state.update(renamed=state.pop(BIAS)),
-            f"1 missing ({BIAS}), 1 unexpected (renamed).",
+            f"missing {BIAS}; unexpected renamed.",
         ),
         (
             lambda state: state.update({WEIGHT: torch.zeros(2, 3, 7, 7)}),
-            f"1 shapes ({WEIGHT}: file 2x3x7x7, model 1x3x7x7).",
+            f"{WEIGHT} is (2, 3, 7, 7), needs (1, 3, 7, 7).",
         ),
-        (lambda state: state.update({BIAS: state[BIAS][0].clone()}), "file one number, model 1)"),
+        (lambda state: state.update({BIAS: state[BIAS][0].clone()}), "is (), needs (1,)."),
         (
             lambda state: state.update({BIAS: torch.zeros(1, dtype=torch.int32)}),
-            f"1 kinds ({BIAS}: file torch.int32, model torch.float32).",
+            f"{BIAS} is torch.int32, needs torch.float32.",
         ),
-        (lambda state: state.clear(), "165 missing ("),
+        (lambda state: state.clear(), "and 162 more"),
     ],
 )
 def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(
@@ -252,7 +252,7 @@ def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(
     with pytest.raises(WeightsMismatchError) as caught:
         zoo.load(f"dir:{folder}")
     text = str(caught.value)
-    assert text.startswith("Weights do not fit pipelines/reconstruction v1 of 'tiny-a': ")
+    assert text.startswith("'tiny-a': the weights do not fit the model: ")
     assert words in text
     assert text.endswith("Nothing was loaded.")
     assert loaded == []

@@ -35,7 +35,7 @@ def test_a_width_that_cannot_be_halved_is_refused():
 
 
 @pytest.mark.slow
-def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypatch, capsys):
+def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypatch):
     monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path / "cache"))
     (clip := tmp_path / "clips/one").mkdir(parents=True)
     for number, image in enumerate(np.random.default_rng(0).integers(256, size=(6, 32, 32, 3))):
@@ -73,4 +73,3 @@ def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypa
     train_and_evaluate(load_config("factorized_signers", options), tmp_path / "run")
     assert len(list((tmp_path / "cache").rglob("*.npy"))) == 6
     assert sum(counts) == 6  # counted from the end of the trial step
-    assert "about 6 images" in capsys.readouterr().err

@@ -6,7 +6,7 @@ import torch
 
 import zoo
 from components.datasets.puppets import Puppets
-from components.ops.confidence import MIN_SCORE, WINDOW_STD, agreement, concentration
+from components.ops.confidence import VAGUE_SCORE, WINDOW_STD, agreement, concentration
 from components.ops.gaussians import moments
 from components.ops.soft_argmax import separable_moments
 from registry.build import build
@@ -19,7 +19,7 @@ def ranks(values):
 def test_concentration_by_hand():
     # all in one place; half at -0.5, half at 0.5; the same everywhere; more spread than that
     variance = torch.tensor([0.0, 0.25, 2 / 3, 2.0])
-    expected = [1, 1 - 0.5 / (2 / 3) ** 0.5, MIN_SCORE, MIN_SCORE]
+    expected = [1, 1 - 0.5 / (2 / 3) ** 0.5, VAGUE_SCORE, VAGUE_SCORE]
     assert concentration(variance).tolist() == pytest.approx(expected, abs=1e-6)
     assert concentration(torch.tensor(-1e-9)) == 1  # rounding
 
@@ -72,7 +72,7 @@ def test_agreement_at_its_ends():
     pose = drawn.clone()
     pose[..., 16:, 16:] = 1  # a limb that nobody drew, around the first point only
     found = agreement(xy, pose, drawn)[0]
-    assert found[0] == pytest.approx(MIN_SCORE, abs=1e-3)
+    assert found[0] == pytest.approx(VAGUE_SCORE, abs=1e-3)
     assert found[0] > 0  # 0 means that a point was not found
     assert found[1] == pytest.approx(1, abs=1e-6)
 
