@@ -20,7 +20,7 @@ from registry.type_aliases import Array
 
 MAX_LOOKS = 3  # at one subject
 MAX_MISFIT = 0.12
-CLEAR_RATING = 0.8  # no other square would show the subject much better
+ENOUGH_CLARITY = 0.8  # no other square would show the subject much better
 MAX_RATING_GAIN = 0.1  # by a better square; a pose that lacks more does not lead to a subject
 MAX_MISSES = 3  # squares of one round that show nobody
 MIN_SIDE = 16  # pixels
@@ -60,6 +60,12 @@ class Sighting(NamedTuple):
     def rating(self) -> float:
         """How clearly it shows a subject, from 0 to 1; see `rate_poses`."""
         return float(rate_poses(self.peaks[:, 0, 2]))
+
+    @property
+    def clarity(self) -> float:
+        """The mean of the better half of all scores; unlike the rating, it prefers a whole pose."""
+        scores = np.sort(self.peaks[:, 0, 2])
+        return float(scores[len(scores) // 2 :].mean())
 
     @property
     def extent(self) -> tuple[Array, Array]:
@@ -170,7 +176,7 @@ class PoseSearch(ABC):
                 break
             seen.append(Sighting(fitting, look(fitting)))
         # Of clear poses, the last has the best square.
-        return max(reversed(seen), key=lambda each: min(each.rating, CLEAR_RATING))
+        return max(reversed(seen), key=lambda each: min(each.clarity, ENOUGH_CLARITY))
 
     def _widen(self, look: Look, seen: Sighting, proposal: Proposal, size: Array) -> Sighting:
         """Look beyond a detector's square, if that may have cut off points of a clear pose."""
@@ -208,7 +214,7 @@ class PersonSearch(PoseSearch):
         size = np.array(image.shape[1::-1])
         length = float(size.max())
         yield self._detect(image, LARGE_SHARE * length)
-        if not any(each.rating >= CLEAR_RATING for each in found):
+        if not any(each.clarity >= ENOUGH_CLARITY for each in found):
             # The detector misses a person who is very near, and misplaces one who is upside down.
             yield [Proposal(Square((size - 1) / 2, length), MIN_UNAIDED_RATING, True)]
         for side in (share * length for share in SMALL_SHARES):
@@ -288,7 +294,7 @@ def _add_or_improve(found: list[Sighting], new: Sighting) -> None:
         is_shown = np.minimum(known.peaks[:, 0, 2], new.peaks[:, 0, 2]) >= MIN_POINT_SCORE
         limit = SAME_POSE_DISTANCE * min(known.square.side, new.square.side)
         if is_shown.any() and np.median(distances[is_shown]) < limit:
-            found[index] = max(known, new, key=lambda each: each.rating)
+            found[index] = max(known, new, key=lambda each: each.clarity)
             return
     found.append(new)
 
@@ -297,4 +303,4 @@ def _measure_prominence(sighting: Sighting, size: Array) -> float:
     """Return a number that is high for a subject that is clear, large and in the middle."""
     low, high = sighting.extent
     off_centre = np.linalg.norm((low + high + 1) / size - 1)
-    return float(sighting.rating**2 * np.linalg.norm(high - low) / (1 + off_centre))
+    return float(sighting.clarity**2 * np.linalg.norm(high - low) / (1 + off_centre))

@@ -31,7 +31,8 @@ def test_an_upper_body_has_the_same_joints_at_the_end_of_an_oblong_picture(clips
 
 @pytest.mark.parametrize("name", [UPPER_BODY, PEOPLE, "flow-portraits"])
 def test_an_empty_room_has_no_points(clips, name):
-    room = clips["draw_wall"](0, 320, 240, has_floor=True)[..., :3].copy()
+    wall = clips["draw_wall"](0, 320, 240, has_floor=True)[..., :3]
+    room = (255 * wall).round().astype(np.uint8)
     cv2.rectangle(room, (120, 110), (220, 122), (90, 60, 30), -1)  # a table
     for x in (128, 206):
         cv2.rectangle(room, (x, 122), (x + 7, 200), (70, 45, 20), -1)
