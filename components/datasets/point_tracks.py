@@ -155,7 +155,8 @@ class PointTracks(MapStyleDataset):
 
         encoder = self._encoder.to(select_device()).eval()
         try:
-            fit_to_images(encoder, self, cache)
+            keyframes = {self._clips[clip][1][t] for clip, t in self._keyframes}
+            fit_to_images(encoder, self, cache, among=keyframes)
             return track_keyframes(
                 self.frame_dataset, self._keyframes, encoder, self.num_landmarks, cache.seed
             )

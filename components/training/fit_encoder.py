@@ -1,6 +1,6 @@
 """Fit parts to training images, or to the poses of a prior, before the first step."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
@@ -63,18 +63,23 @@ def fit_to_prior(pipeline: nn.Module, cache: RunCache) -> Tensor | None:
 
 
 def fit_to_images(
-    encoder: Any, dataset: Any, cache: RunCache, mean_pose: Tensor | None = None
+    encoder: Any,
+    dataset: Any,
+    cache: RunCache,
+    mean_pose: Tensor | None = None,
+    among: Container[int] | None = None,
 ) -> None:
     """Pass images of ``data.train`` and a mean pose (K, 2) to the encoder's ``learn_images``.
 
     Any part of it that has ``learn_masks`` is first given the masks of a prepared set. Masks of
     what moves go to ``learn_motion_masks`` instead, and only if the crops follow the subject.
+    ``among`` limits the masks to these frames, whose features the caller needs anyway.
 
     Raises:
         ConfigError: they show no object.
     """
     device = next(encoder.parameters()).device
-    _fit_to_masks(encoder, unwrap_dataset(dataset), cache, device)
+    _fit_to_masks(encoder, unwrap_dataset(dataset), cache, device, among)
     batches = iter_batches(
         dataset, training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES), BATCH_SIZE
     )
@@ -98,7 +103,13 @@ def iter_masked_images(
         yield need(batch, "driving"), need(batch, "mask")
 
 
-def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torch.device) -> None:
+def _fit_to_masks(
+    encoder: nn.Module,
+    frames: Any,
+    cache: RunCache,
+    device: torch.device,
+    among: Container[int] | None,
+) -> None:
     if not is_frames(frames):
         return
     findings = frames.findings()
@@ -111,7 +122,9 @@ def _fit_to_masks(encoder: nn.Module, frames: Any, cache: RunCache, device: torc
     if not any(is_usable):
         return
     clips = zip(frames.clip_ranges(), is_usable)
-    places = [(i, usable) for (_, clip), usable in clips for i in clip]
+    places = [
+        (i, usable) for (_, clip), usable in clips for i in clip if among is None or i in among
+    ]
     places = [places[i] for i in training_subset(len(places), cache.train_size, NUM_FIT_IMAGES)]
     chosen = [index for index, _ in places]
     num_masks = sum(usable and frames.subject_mask(i) is not None for i, usable in places)
