@@ -27,9 +27,8 @@ Prediction = tuple[Array | None, str]
 
 BASELINE_NAMES = ("predict_mean", "nearest_frame", "ridge_pixels", "ridge_blob", "tracking")
 THUMBNAIL_SIZE = 32  # pixels; side of the images compared pixel by pixel
-FOREGROUND_THRESHOLD = (
-    15  # difference from the background, in grey levels of 255, that counts as foreground
-)
+# The difference from the background, in grey levels of 255, that counts as foreground.
+FOREGROUND_THRESHOLD = 15
 STATIC_THRESHOLD = 8  # with a static camera, 80 % of the pixels differ less from the background
 MIN_BACKGROUND_FRAMES = 5
 NO_STATIC_CAMERA = f"no still camera (or fewer than {MIN_BACKGROUND_FRAMES} frames)"
@@ -328,7 +327,9 @@ def _track_keypoints(fit_frames: _GreyFrames, keypoints: Array, test_frames: _Gr
     for frames in clips.values():
         if len({row >= 0 for _, row in frames}) == 1:  # nothing to predict, or to start from
             continue
-        for order in (sorted(frames, key=_forward_order), sorted(frames, key=_backward_order)):
+        for direction in (1, -1):
+            # Sort (frame number, row) by time; an annotated frame precedes its copy to predict.
+            order = sorted(frames, key=lambda frame: (direction * frame[0], frame[1] < 0))
             tracked = np.full(keypoints.shape[1:], np.nan)
             start_frame, previous_image = np.full(len(tracked), np.inf), None
             for number, row in order:
@@ -344,12 +345,3 @@ def _track_keypoints(fit_frames: _GreyFrames, keypoints: Array, test_frames: _Gr
                     points[row][closer], best_gap[row][closer] = tracked[closer], gap[closer]
                 previous_image = image
     return points
-
-
-def _forward_order(frame: tuple[int, int]) -> tuple[int, bool]:
-    """Sort (frame number, row) by time; an annotated frame precedes its copy to predict."""
-    return frame[0], frame[1] < 0
-
-
-def _backward_order(frame: tuple[int, int]) -> tuple[int, bool]:
-    return -frame[0], frame[1] < 0

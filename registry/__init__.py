@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -90,8 +91,6 @@ def train(
         >>> job = train("keypointgan_puppets")  # doctest: +SKIP
         >>> job.rows[0]["value"], job.work_dir  # doctest: +SKIP
     """
-    import sys
-
     from registry.training.resume_settings import with_run_settings
     from registry.training.runner import train_and_evaluate
     from registry.training.work_dir import default_work_dir, parse_resume

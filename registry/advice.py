@@ -66,15 +66,13 @@ def advise_for(parameters: Parameters) -> Iterator[None]:
     if _parameters.get() is not None:  # the user has called an outer function
         yield
         return
-    token = _parameters.set(parameters)
-    try:
-        yield
-    except Exception as error:
-        if len(error.args) == 1 and type(error.args[0]) is str:
-            error.args = (reword(error.args[0]),)
-        raise
-    finally:
-        _parameters.reset(token)
+    with _parameters.set(parameters):
+        try:
+            yield
+        except Exception as error:
+            if len(error.args) == 1 and type(error.args[0]) is str:
+                error.args = (reword(error.args[0]),)
+            raise
 
 
 def public_function[Function: Callable[..., Any]](function: Function) -> Function:

@@ -1,15 +1,14 @@
 """Minimum-cost matching, on which every tracker and every comparison of instances is built."""
 
 import math
-from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
+from registry.type_aliases import Array
 
-def match(
-    costs: NDArray[Any], max_cost: float = math.inf
-) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
+
+def match(costs: Array, max_cost: float = math.inf) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
     """Pair rows with columns, each at most once, such that the total cost is least.
 
     Args:

@@ -9,6 +9,7 @@ from typing import Any, Literal, Union, get_args, get_origin
 
 from registry.conditions import find_ineffective
 from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
+from registry.protocols import PROTOCOLS, get_role, required_methods
 from registry.roles import ROLES, Role
 from registry.signatures import read_signature
 from registry.typecheck import (
@@ -210,8 +211,6 @@ def get_slots(cls: Any) -> dict[str, tuple[type, ...]]:
 
 
 def _find_protocols(hint: Any) -> list[type]:
-    from registry.protocols import get_role
-
     if get_role(hint):
         return [hint]
     if get_origin(hint) is Literal:
@@ -311,8 +310,6 @@ def _accepted_roles(slot: Any) -> list[tuple[str, Any]]:
     """Return the roles that a slot accepts, each with its protocol if it names one."""
     if slot in (None, OpenSlot):
         return []
-    from registry.protocols import PROTOCOLS, get_role
-
     if isinstance(slot, str):
         return [(slot, protocol) for protocol in PROTOCOLS[slot]]
     protocols = slot if isinstance(slot, tuple) else (slot,)
@@ -326,8 +323,6 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
     arguments need a default. Networks are called by position, so those of ``forward`` may have
     other names, unless these suggest another order or another protocol of the role.
     """
-    from registry.protocols import PROTOCOLS, get_role, required_methods
-
     for name, method in required_methods(protocol).items():
         method_name = name
         if name == "__call__":

@@ -121,9 +121,9 @@ def parse_docstring(docstring: str) -> tuple[str, str, dict[str, str]]:
             line = heading[2]
         elif line and lines is not head and not line.startswith(" "):
             lines = head  # text after a section
-        lines.append(line)
+        lines.append(line if lines is head else line.rstrip())
     summary, _, text = "\n".join(head).strip().partition("\n\n")
-    sections = {key: _dedent(lines) for key, lines in section_lines.items()}
+    sections = {k: inspect.cleandoc("\n".join(lines)).strip() for k, lines in section_lines.items()}
     return " ".join(summary.split()), text.strip(), sections
 
 
@@ -189,12 +189,6 @@ def _registered_names(node: ast.ClassDef) -> set[str]:
     calls = [call for call in node.decorator_list if isinstance(call, ast.Call)]
     constants = (arg for call in calls for arg in call.args if isinstance(arg, ast.Constant))
     return {str(arg.value) for arg in constants}
-
-
-def _dedent(lines: list[str]) -> str:
-    first, *rest = lines or [""]
-    indent = min((len(x) - len(x.lstrip()) for x in rest if x.strip()), default=0)
-    return "\n".join([first.strip(), *(line[indent:].rstrip() for line in rest)]).strip()
 
 
 def _parse_args_section(text: str) -> dict[str, str]:

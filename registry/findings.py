@@ -63,7 +63,10 @@ class Finding(str):
 
     def to_dict(self) -> dict[str, Any]:
         """Return ``code``, ``severity``, ``message`` and ``values`` as plain data, for JSON."""
-        values = json.loads(json.dumps(self.values, default=_to_plain), parse_constant=str)
+        text = json.dumps(
+            self.values, default=lambda v: v.tolist() if hasattr(v, "tolist") else str(v)
+        )
+        values = json.loads(text, parse_constant=str)
         return {
             "code": self.code,
             "severity": self.severity,
@@ -122,11 +125,8 @@ def format_line(note: str) -> str:
 def collect_findings() -> Iterator[list[Finding]]:
     """Yield a list that gains each finding that this thread shows within the block."""
     findings: list[Finding] = []
-    token = _collected.set(findings)
-    try:
+    with _collected.set(findings):
         yield findings
-    finally:
-        _collected.reset(token)
 
 
 def show(finding: Finding) -> None:
@@ -147,7 +147,3 @@ def find_user_stacklevel() -> int:
     while frame and frame.f_globals.get("__name__", "").partition(".")[0] in INNER_PACKAGES:
         level, frame = level + 1, frame.f_back
     return level
-
-
-def _to_plain(value: Any) -> Any:
-    return value.tolist() if hasattr(value, "tolist") else str(value)

@@ -14,7 +14,7 @@ from torch.overrides import TorchFunctionMode
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding, warn
 from registry.legacy_weights import legacy_files_in_mmengine
-from registry.optional_methods import accepts
+from registry.signatures import accepts
 
 # Their networks initialise themselves, and a second call of init_weights erases pretrained weights.
 SELF_INITIALIZING = ("timm", "transformers")

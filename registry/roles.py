@@ -16,6 +16,7 @@ from mmengine.registry import Registry
 
 from registry import plugins
 from registry.errors import ConfigError, did_you_mean, explain_system_libraries
+from registry.protocols import role_defaults
 
 
 def _check_components_package() -> None:
@@ -125,8 +126,6 @@ class Role(Registry):  # type: ignore[misc]
         Raises:
             ConfigError: it is not a class, or takes the name of a built-in component.
         """
-        from registry.protocols import role_defaults
-
         if not isinstance(module, type):
             label = getattr(module, "__qualname__", repr(module))
             raise ConfigError(f"'{label}' cannot be registered: it is not a class.")

@@ -1,4 +1,4 @@
-"""Read the signature of a function or class that a user may have written."""
+"""Read the signatures and find the optional methods of what a user may have written."""
 
 import inspect
 from annotationlib import Format
@@ -12,3 +12,26 @@ def read_signature(function: Callable[..., Any]) -> inspect.Signature:
     To evaluate them would fail on a name that is imported only for the type checker.
     """
     return inspect.signature(function, annotation_format=Format.STRING)
+
+
+def find_method(part: Any, name: str) -> Any:
+    """Return the method of this name, or None; a submodule is no method."""
+    member = getattr(part, name, None)
+    return member if callable(member) and not hasattr(member, "state_dict") else None
+
+
+def call_optional(part: Any, name: str, *args: Any) -> Any:
+    """Call a method if the part has it, and return its result, or else None."""
+    method = find_method(part, name)
+    return None if method is None else method(*args)
+
+
+def accepts(method: Any, *args: Any, **kwargs: Any) -> bool:
+    """Return whether something is a function that takes these arguments; a submodule is none."""
+    if not callable(method) or hasattr(method, "state_dict"):
+        return False
+    try:
+        read_signature(method).bind(*args, **kwargs)
+    except TypeError, ValueError:
+        return False
+    return True

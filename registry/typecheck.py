@@ -23,6 +23,7 @@ from registry.limits import (
     MAX_LAYERS,
     MAX_WORKERS,
 )
+from registry.protocols import get_role
 from registry.signatures import read_signature
 
 Part = Annotated[Mapping[str, Any], "component"]  # in a config: a dict with a type
@@ -223,18 +224,16 @@ def check_type(value: Any, hint: Any, path: str, owner: str, limits: tuple[float
     minimum = f" of at least {low}" if low in (0, 1) else ""
     descriptions = (_describe_type(item) + minimum * (item is int) for item in _alternatives(hint))
     expected = " or ".join(dict.fromkeys(descriptions))
-    choices = [str(v) for item in _alternatives(hint) for v in _literals(item)]
+    literals = (item for item in _alternatives(hint) if get_origin(item) is Literal)
+    choices = [str(value) for item in literals for value in get_args(item)]
     suggestion = did_you_mean(value, choices) if isinstance(value, str) and choices else ""
-    suggestion = (
-        suggestion if "Did you mean" in suggestion else ""
-    )  # the choices are already listed
+    if "Did you mean" not in suggestion:  # the choices are already listed
+        suggestion = ""
     raise ConfigError(f"{path}{owner} must be {expected}, not {_short_repr(value)}.{suggestion}")
 
 
 def _matches_outer_type(value: Any, hint: Any) -> bool:
     """Return whether a value has the type of an annotation, ignoring its items."""
-    from registry.protocols import get_role
-
     origin = get_origin(hint) or hint
     if origin is Mapping or _section_class(hint):
         return isinstance(value, Mapping)
@@ -266,14 +265,8 @@ def _alternatives(hint: Any) -> list[Any]:
     return list(get_args(hint)) if get_origin(hint) in (Union, UnionType) else [hint]
 
 
-def _literals(hint: Any) -> tuple[Any, ...]:
-    return get_args(hint) if get_origin(hint) is Literal else ()
-
-
 def _describe_type(hint: Any) -> str:
     """Describe an annotation in words, for error messages."""
-    from registry.protocols import get_role
-
     origin, type_args = get_origin(hint) or hint, get_args(hint)
     if origin is Mapping or _section_class(hint):
         return "a dict"

@@ -38,10 +38,9 @@ from typing import TYPE_CHECKING, Any
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
     CommandResult,
     UsageError,
+    add_shared,
     format_table,
     notice,
 )
@@ -99,7 +98,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="repetitions (default: 7; for commands: 3; for jobs: 1)",
     )
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--device")
     parser.add_argument(
         "--threads", type=int, metavar="N", help="CPU threads; default: torch's choice"
     )
@@ -115,7 +114,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--json", nargs="?", const=True, metavar="FILE", help="print JSON, or write it to FILE"
     )
-    parser.add_argument("--cfg-options", **CFG_OPTIONS)
+    add_shared(parser, "--cfg-options")
     parser.add_argument(
         "--video",
         metavar="FILE",

@@ -16,6 +16,7 @@ from components.ops.tps import Spline
 from components.ops.warp import warp
 from registry.contract import Batch, need
 from registry.data.loader import RunCache, evenly_spaced, sample_fixed, select_extra
+from registry.type_aliases import Array
 
 NUM_TEACHER_VIEWS = 4
 AGREEING_SHARE = 2 / 3  # of the views
@@ -52,10 +53,8 @@ class PseudoLabelled:
         self.dataset, self.size = dataset, size
         self.indices = evenly_spaced(len(dataset), cache.train_size)
         source = f"{teacher_fingerprint} {cache.source} {len(dataset)} {len(self.indices)}"
-        key, file = (
-            hashlib.sha256(source.encode()).hexdigest(),
-            cache.folder / "teacher.safetensors",
-        )
+        key = hashlib.sha256(source.encode()).hexdigest()
+        file = cache.folder / "teacher.safetensors"
         xy = load_states(file, key)
         if xy is None:
             xy = predict_items(dataset, self.indices, teacher, device, cache)
@@ -115,9 +114,7 @@ def shrink(images: Tensor, size: int) -> Tensor:
     return images if images.shape[-2:] == (size, size) else F.adaptive_avg_pool2d(images, size)
 
 
-def select_labels(
-    views: NDArray[Any], *, max_distance: float = np.inf, min_score: Any = 0.0
-) -> NDArray[Any]:
+def select_labels(views: Array, *, max_distance: float = np.inf, min_score: Any = 0.0) -> Array:
     """Return the median of a teacher's points in some views of a frame; NaN where it is unsure.
 
     Args:

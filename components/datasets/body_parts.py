@@ -99,10 +99,8 @@ class BodyParts(MapStyleDataset):
         image = _degrade(frame.image, rng)
         is_cut = rng.random(4) < CUT_SHARES
         left, top, right, bottom = (is_cut * size * rng.uniform(0, MAX_CUTS)).astype(int).tolist()
-        inside, margins = (
-            np.s_[top : size - bottom, left : size - right],
-            (top, bottom, left, right),
-        )
+        inside = np.s_[top : size - bottom, left : size - right]
+        margins = (top, bottom, left, right)
         xy = frame.xy[0]
         is_inside = ((xy >= (left, top)) & (xy < (size - right, size - bottom))).all(axis=1)
         return {

@@ -137,8 +137,7 @@ class CelebA(MapStyleDataset):
         """Return the five points of a face, (5, 2) float32, without decoding the image."""
         affine = fit_affine(self._original_size(index), crop=self._face_box)
         uncropped = to_normalized(self._points[index], affine)
-        points: Array = uncropped * np.float32(self._resize_size / self.image_size)
-        return points
+        return uncropped * np.float32(self._resize_size / self.image_size)
 
     def _original_size(self, index: int) -> tuple[int, int]:
         self._size = self._size or size_of(self._path(index))  # all are 178 x 218

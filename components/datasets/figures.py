@@ -201,16 +201,13 @@ class Figures(GeneratedClips):
         return self.render(index).image
 
     def _scene(self, clip: int) -> Scene:
-        return lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)
-
-    def _make_scene(self, clip: int) -> Scene:
-        return Scene((self.seed, SPLITS.index(self.split), clip), self._setting)
+        seed = self.seed, SPLITS.index(self.split), clip
+        return lru_get(self._scenes, clip, lambda _: Scene(seed, self._setting), CACHED_CLIPS)
 
     def _random_photo(self, rng: np.random.Generator) -> Array:
         assert self.backgrounds is not None
         index = int(rng.integers(len(self.backgrounds)))
-        photo: Array = self.backgrounds.sample(index, rng)["target"]
-        return photo
+        return self.backgrounds.sample(index, rng)["target"]
 
 
 def draw_pose_sheet(skeleton: Skeleton, files: Sequence[Path], poses: Sequence[Array]) -> Array:

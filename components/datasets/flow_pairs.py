@@ -157,8 +157,7 @@ class FlowPairs(MapStyleDataset):
         clip, t = self._locate(index)
         if not self._has_keypoints:
             return None
-        keypoints: NDArray[np.float32] | None = self.frame_dataset.keypoints(self.clips[clip][1][t])
-        return keypoints
+        return self.frame_dataset.keypoints(self.clips[clip][1][t])
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return frame `index` of all clips, a source at a gap that `rng` draws, and their flow.

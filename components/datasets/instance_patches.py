@@ -146,9 +146,8 @@ class InstancePatches(MapStyleDataset):
         """Return a rotated, zoomed and perhaps mirrored patch that has ``center`` at ``to``."""
         zoom = self._scale * np.exp(rng.uniform(-self.zoom, self.zoom))
         angle = rng.uniform(-self.rotation, self.rotation)
-        linear = cv2.getRotationMatrix2D((0, 0), angle, zoom)[:, :2] * np.array(
-            [rng.choice((-1, 1)), 1]
-        )
+        mirror = np.array([rng.choice((-1, 1)), 1])
+        linear = cv2.getRotationMatrix2D((0, 0), angle, zoom)[:, :2] * mirror
         affine, size = np.column_stack((linear, to - linear @ center)), (self.image_size,) * 2
         # a reflected border would show instances without labels
         border = cv2.BORDER_REPLICATE if rng.random() < 0.5 else cv2.BORDER_CONSTANT

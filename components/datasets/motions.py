@@ -227,8 +227,7 @@ def read_motion(file: Path) -> dict[str, Array]:
 def _measure_speeds(clip: Array) -> Array:
     """Return the speed (T,) of the hips, in metres per second."""
     hips = clip[:, HIPS].mean(axis=1)
-    speeds: Array = FILE_RATE * np.linalg.norm(np.gradient(hips, axis=0), axis=-1)
-    return speeds
+    return FILE_RATE * np.linalg.norm(np.gradient(hips, axis=0), axis=-1)
 
 
 def _find_standing(clip: Array) -> Array:
@@ -288,5 +287,4 @@ def swing_arms(times: Array, rng: Rng) -> Array:
     elevation, azimuth = np.moveaxis(angles, -1, 0)
     outward = np.sin(elevation) * np.cos(azimuth) * ((1,), (-1,))
     directions = np.stack((outward, -np.cos(elevation), np.sin(elevation) * np.sin(azimuth)), -1)
-    joints: Array = np.cumsum(directions * ((UPPER_ARM,), (FOREARM,)), axis=2)
-    return joints
+    return np.cumsum(directions * ((UPPER_ARM,), (FOREARM,)), axis=2)

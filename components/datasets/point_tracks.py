@@ -1,7 +1,5 @@
 """Keyframes of clips, with points that are chosen and followed without labels."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import TYPE_CHECKING, Any
 
@@ -101,8 +99,7 @@ class PointTracks(MapStyleDataset):
     def _locate(self, index: int) -> tuple[int, int]:
         """Return the clip of a keyframe, and its position among all frames of that clip."""
         clip, t = self._keyframes[index]
-        place: tuple[int, int] = self.frame_dataset._locate_frame(self._clips[clip][1][t])
-        return place
+        return self.frame_dataset._locate_frame(self._clips[clip][1][t])
 
     def keypoints(self, index: int) -> None:
         """Return None, since the points are no annotations."""

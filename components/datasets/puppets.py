@@ -296,22 +296,19 @@ class Puppets(GeneratedClips):
         rng, joint_index, frames = self._rng(clip, 0), self._joint_index, self.frames_per_clip
         proportions = rng.uniform(0.88, 1.12, (2, len(self._bones)))  # lengths, widths
         right_bones = [j for j, bone in enumerate(self._bones) if bone.joint.startswith("right_")]
-        proportions[:, right_bones] = proportions[
-            :, np.array(right_bones) - 1
-        ]  # both sides have the same proportions
+        # both sides have the same proportions
+        proportions[:, right_bones] = proportions[:, np.array(right_bones) - 1]
         lengths, widths = proportions * [
             [bone.length for bone in self._bones],
             np.ones(len(self._bones)),
         ]
         # The whole figure: lean, size, centre x, centre y. Then each bone's relative angle.
         low, high = np.array([(-14, 14), (0.86, 1.02), (-0.22, 0.22), (-0.1, 0.1)]).T
-        lean, scale, *centre = _random_trajectories(
-            rng, frames, low, high, np.array([10, 0.06, 0.1, 0.06])
-        ).T
+        swings = np.array([10, 0.06, 0.1, 0.06])
+        lean, scale, *centre = _random_trajectories(rng, frames, low, high, swings).T
         low, high = np.array([bone.angle for bone in self._bones]).T
-        bends = _random_trajectories(
-            rng, frames, low, high, np.array([bone.swing for bone in self._bones])
-        )
+        swings = np.array([bone.swing for bone in self._bones])
+        bends = _random_trajectories(rng, frames, low, high, swings)
 
         angles = np.zeros((frames, len(joint_index)))
         points = np.zeros((frames, len(joint_index), 2))
@@ -328,9 +325,8 @@ class Puppets(GeneratedClips):
             rows = []
             for position, radius in bone.outline:
                 if isinstance(position, str):  # rigid with the bone, so any frame gives it
-                    u, v = (points[0, joint_index[position]] - start) @ np.array(
-                        [[sin, -cos], [cos, sin]]
-                    )
+                    to_bone = np.array([[sin, -cos], [cos, sin]])
+                    u, v = (points[0, joint_index[position]] - start) @ to_bone
                 else:
                     u, v = position * lengths[j - 1], 0.0
                 rows.append((u, v, radius * widths[j - 1]))

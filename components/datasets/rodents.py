@@ -1,6 +1,5 @@
 """Mice and rats seen from above, generated on the fly from a seed, with exact keypoints."""
 
-import os
 from collections import OrderedDict
 from collections.abc import Container, Sequence
 from pathlib import Path
@@ -21,7 +20,7 @@ from components.data.synthetic.rodents.scenes import RodentFrame, Scene
 from components.data.tracking.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 
 BODY_LENGTHS = {"crop": (0.3, 0.7), "frame": (0.1, 0.35)}  # by view, in sides of the image
 CACHED_CLIPS = 16  # each holds the image of its arena, of up to some megabytes
@@ -150,8 +149,8 @@ class Rodents(GeneratedClips):
 
 
 def write_clip(
-    video: str | os.PathLike[str],
-    labels: str | os.PathLike[str] | None = None,
+    video: PathLike,
+    labels: PathLike | None = None,
     *,
     frames: int = 600,
     size: tuple[int, int] = (640, 480),

@@ -19,39 +19,13 @@ from registry.type_aliases import Array
 
 MASK_DIR = "BackgroudMask"  # spelt so in the release
 
+LEG_JOINTS = ("hip", "knee", "ankle", "ball", "toes")
+ARM_JOINTS = ("collar", "shoulder", "elbow", "wrist", "hand", "thumb", "little", "little_tip")
 JOINT_NAMES = (
     "hip",
-    "right_hip",
-    "right_knee",
-    "right_ankle",
-    "right_ball",
-    "right_toes",
-    "left_hip",
-    "left_knee",
-    "left_ankle",
-    "left_ball",
-    "left_toes",
-    "pelvis",
-    "thorax",
-    "neck",
-    "head_center",
-    "head_top",
-    "left_collar",
-    "left_shoulder",
-    "left_elbow",
-    "left_wrist",
-    "left_hand",
-    "left_thumb",
-    "left_little",
-    "left_little_tip",
-    "right_collar",
-    "right_shoulder",
-    "right_elbow",
-    "right_wrist",
-    "right_hand",
-    "right_thumb",
-    "right_little",
-    "right_little_tip",
+    *(f"{side}_{joint}" for side in ("right", "left") for joint in LEG_JOINTS),
+    *("pelvis", "thorax", "neck", "head_center", "head_top"),
+    *(f"{side}_{joint}" for side in ("left", "right") for joint in ARM_JOINTS),
 )
 
 

@@ -1,7 +1,5 @@
 """Views of a subject and of its surroundings, from which a student learns to find it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
 
@@ -21,10 +19,10 @@ from registry.data.map_style import MapStyleDataset
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
-from registry.optional_methods import call_optional
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS
 from registry.runtime.progress import write_line
+from registry.signatures import call_optional
 from registry.type_aliases import Array
 
 if TYPE_CHECKING:
@@ -162,7 +160,11 @@ class SubjectViews(MapStyleDataset):
 
     def sample_with_masks(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a random view for training, as `sample` does; its presence is 1, 0 or unknown."""
-        views, position = self._get_views(index)
+        views, position = self._views, index
+        if views is None:  # the trial step precedes `prepare`, and gets the stored crop
+            place = self._places[index]
+            example = to_example(self._store, place, self._read_points(place), None)
+            views, position = self._make_views([example]), 0
         item = views.draw(position, rng)
         while self._always_present and item["presence"] != 1:
             item = views.draw(position, rng)
@@ -184,12 +186,6 @@ class SubjectViews(MapStyleDataset):
             raise ConfigError(f"data.train: {NEEDS_MASKS}")
         self._places = [place for place in self._places if place in examples]
         self._views = self._make_views([examples[place] for place in self._places])
-
-    def _get_views(self, index: int) -> tuple[Views, int]:
-        if self._views is not None:
-            return self._views, index
-        place = self._places[index]  # the trial step precedes `prepare`, and gets the stored crop
-        return self._make_views([to_example(self._store, place, self._read_points(place), None)]), 0
 
     def _make_views(self, examples: list[Any]) -> Views:
         return Views(examples, self.image_size, self.crop_scale, self._rotation)

@@ -1,6 +1,5 @@
 """A decoder that cuts the source into overlapping parts, and moves each with its own pixels."""
 
-from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import cv2
@@ -15,7 +14,7 @@ from components.ops.image.foreground_mask import dilate
 from components.ops.image.inpaint import push_pull
 from components.ops.warp import warp
 from components.rendering.bodies.anatomy import FOREARMS, HANDS, PARTS, THIGHS, TRUNK
-from components.rendering.bodies.part_maps import Parts
+from components.rendering.bodies.geometry import Parts
 from registry.contract import Motion, need
 from registry.ports import Ports
 from registry.roles import DECODERS
@@ -118,7 +117,8 @@ class Cutouts(nn.Module):
         alphas = alphas * _find_main_pieces(alphas.detach())
         shown, shares = shown.detach(), shares.detach()
         # A thin part has no inside, and takes its colours from whatever it shows.
-        known = torch.maximum(sharpen(self._erode(shown)), MIN_OPACITY**2 * sharpen(shown))
+        eroded = -dilate(-shown[None], self.margin)[0]
+        known = torch.maximum(sharpen(eroded), MIN_OPACITY**2 * sharpen(shown))
         # The masks lack the rim of a hand, which must not stay behind on the trunk.
         own = torch.where(is_outside, 0, shares)
         covers = sharpen(2 * shown[LOWER_ARMS].sum(dim=0, keepdim=True))[None]
@@ -132,9 +132,6 @@ class Cutouts(nn.Module):
         behind[TRUNK] = on_thighs
         layers = torch.stack((alphas, known, own, behind), dim=1)
         return [_cut_part(picture, each, window) for each in layers]
-
-    def _erode(self, maps: Tensor) -> Tensor:
-        return -dilate(-maps[None], self.margin)[0]
 
     def example(self, make: Example) -> tuple[Any, ...]:
         """Return inputs for ``registry.check``."""
@@ -185,12 +182,8 @@ def _draw(image: Tensor, cutout: Cutout, affine: Tensor) -> None:
     """Put a cutout before what an image (4, H, W) has, in place; ``affine`` leads to the source."""
     to_cutout = windows.compose(windows.invert(cutout.window), affine)
     rows, columns = windows.bounding_box(windows.invert(to_cutout.detach()), image)
-    box: Sequence[int] = (
-        columns.start,
-        rows.start,
-        columns.stop - columns.start,
-        rows.stop - rows.start,
-    )
+    left, top = columns.start, rows.start
+    box = left, top, columns.stop - left, rows.stop - top
     if min(box[2:]) < 1:
         return
     cells = plane(box[3], box[2], like=image)

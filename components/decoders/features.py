@@ -42,5 +42,4 @@ class Features(nn.Module):
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
         mean = need(appearance, "image", "pipelines/feature_reconstruction").mean((2, 3), True)
-        features: Tensor = self.net(drawn) + mean
-        return features
+        return self.net(drawn) + mean

@@ -6,10 +6,9 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.networks.light_unet import LightUNet
-from components.ops.freedom import freedom
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.rescale import enlarge, shrink
-from components.ops.warp import warp, warp_at_own_size
+from components.ops.warp import freedom, warp, warp_at_own_size
 from registry.contract import Motion, need
 from registry.ports import Port, Ports, Sizes
 from registry.roles import DECODERS

@@ -13,14 +13,10 @@ import numpy as np
 from components.data.sources.label_matching import strip_suffixes
 from components.data.store.reader import FrameStore
 from components.data.tracking.motion.cuts import are_photographs, is_cut, sample_cuts
-from components.diagnostics.data_summary import (
-    READ_ERRORS,
-    list_some,
-    list_used_clips,
-    measure_sizes,
-)
+from components.diagnostics.data_summary import READ_ERRORS, list_used_clips, measure_sizes
 from components.training.fit_encoder import is_frames
 from registry.data.loader import evenly_spaced
+from registry.errors import list_some
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.image_size import as_pair
@@ -32,6 +28,7 @@ MAX_SEARCHED_CLIPS, NUM_STRETCHES = 6, 6  # clips that are searched for cuts, an
 MIN_SEARCHED_SIDE = 64  # pixels; smaller frames have too little detail to tell a cut from a pan
 MIN_CUT_CHANGE = 2.0  # relative to the change just before or after; sparse frames all change much
 MIN_PHOTOGRAPHS = 13  # fewer may be the sparse frames of one recording
+TIME_OF_DAY = re.compile(r"\d\d[-:.]\d\d[-:._]\*|\d\.\*")  # in the pattern of a file's name
 SPLIT_ADVICE = (
     "Frames of different scenes are then paired as those of one clip. Give each recording a "
     "folder of its own, or let `keypoint-zoo prepare video` split them at their cuts."
@@ -88,17 +85,13 @@ def _find_series(frames: Any) -> Finding | None:
         names = (strip_suffixes(source.frame_name(clip, t)) for t in times)
         patterns = Counter(re.sub(r"\d+(?=\D*$)", "*", name) for name in names)
         # the seconds of a time of day start anew too
-        series = [p for p, count in patterns.items() if count > 1 and not _has_time(p)]
+        series = [p for p, count in patterns.items() if count > 1 and not TIME_OF_DAY.search(p)]
         if len(series) > 1:
             message = "the clip '{name}' has several series of files, {series}. " + SPLIT_ADVICE
             return Finding(
                 "several_series", message, name=source.name(clip), series=list_some(series)
             )
     return None
-
-
-def _has_time(pattern: str) -> bool:
-    return bool(re.search(r"\d\d[-:.]\d\d[-:._]\*|\d\.\*", pattern))
 
 
 def _find_cuts(frames: Any, clips: list[tuple[str, range]]) -> Finding | None:

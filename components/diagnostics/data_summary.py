@@ -11,15 +11,14 @@ from components.training.fit_encoder import is_frames
 from registry import framing
 from registry.config.runner_keys import as_list
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.errors import format_count, list_some
 from registry.findings import Finding
 from registry.roles import DATASETS
 from registry.signatures import read_signature
-from registry.wording import format_count
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
 MAX_MEASURED = 100  # clips, and further frames, whose size is read
 MAX_COUNTED_POSES = 2000  # in a dataset of frames, which reads them one by one
-MAX_NAMED = 3
 READ_ERRORS = (OSError, ValueError)  # of a damaged frame, which a run reports if it ever reads it
 
 
@@ -158,9 +157,3 @@ def _describe_short_clips(dataset: Any, split: str) -> Iterator[str]:
         else:
             need = "a pair needs 2 frames"
         yield f"left out: {count} of data.{split}, as {need}: {list_some(names)}"
-
-
-def list_some(names: Sequence[str]) -> str:
-    """Return the first few names, and the number of the others."""
-    rest = len(names) - MAX_NAMED
-    return ", ".join(names[:MAX_NAMED]) + f" and {rest} more" * (rest > 0)

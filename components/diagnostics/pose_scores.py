@@ -160,8 +160,7 @@ def find_sliding(before: Tensor, after: Tensor, transition: Transition) -> Array
     carried = _carry(before, transition.forward)
     is_reliable = (_carry(carried, transition.backward) - before).norm(dim=-1) < MAX_ROUND_TRIP
     radius = (before - before.mean(dim=0)).square().sum(dim=-1).mean().sqrt()
-    has_slid: Array = ((carried - after).norm(dim=-1) > MAX_SLIDE * radius)[is_reliable].numpy()
-    return has_slid
+    return ((carried - after).norm(dim=-1) > MAX_SLIDE * radius)[is_reliable].numpy()
 
 
 def _carry(xy: Tensor, grid: Tensor) -> Tensor:

@@ -63,8 +63,7 @@ class Fusion(nn.Module):
 
     def features(self, image: Tensor) -> Tensor:
         """Return the backbone's maps (B, C, h, w) of images (B, 3, H, W)."""
-        maps: Tensor = need(as_encoding(self.backbone(image)), "maps")
-        return maps
+        return need(as_encoding(self.backbone(image)), "maps")
 
     def read_out(self, pixels: Tensor, features: Tensor) -> tuple[Tensor, Tensor]:
         """Return the means over the heads of their logits, and of the linear part of these.

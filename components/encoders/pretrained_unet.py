@@ -91,8 +91,7 @@ class PretrainedUNet(BackboneEncoder):
 
     def in_precision(self, precision: str) -> nn.Module | None:
         """Return a copy for inference with its backbone in a lower precision, if that suits it."""
-        converted: nn.Module | None = self._convert_backbone(precision, PROBE_SIZE)
-        return converted
+        return self._convert_backbone(precision, PROBE_SIZE)
 
     def forward(self, image: Tensor) -> Encoding:
         levels = self.backbone((image - self.mean) / self.std)

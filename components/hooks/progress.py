@@ -13,7 +13,7 @@ from mmengine.hooks import Hook
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.findings import format_line
-from registry.io.atomic import WriteError, atomic_write, translate_disk_errors
+from registry.io.atomic import WriteError, translate_disk_errors, write_text
 from registry.roles import HOOKS
 from registry.runtime import progress
 
@@ -58,9 +58,7 @@ class Progress(Hook):  # type: ignore[misc]
             lines = self.scalars.read_text(encoding="utf-8").splitlines()
             records = [json.loads(line) for line in lines if line.endswith("}")]
             self.records = [record for record in records if record["iteration"] <= runner.iter]
-        text = "".join(json.dumps(record) + "\n" for record in self.records)
-        with atomic_write(self.scalars) as temporary:
-            temporary.write_text(text, encoding="utf-8")
+        write_text(self.scalars, "".join(json.dumps(record) + "\n" for record in self.records))
         self.job = runner.job
         self.lr_milestones = [point[0] for point in runner.job.settings.lr_factors]
         self.start_time, self.start_iter = time.monotonic(), runner.iter
@@ -80,9 +78,7 @@ class Progress(Hook):  # type: ignore[misc]
             self.sums[name] = self.sums.get(name, 0) + value
         self.count += 1
         iteration, now = batch_idx + 1, time.monotonic()
-        record_due = bool(self.every) and (
-            iteration % self.every == 0 or iteration == runner.max_iters
-        )
+        record_due = self.every and (iteration % self.every == 0 or iteration == runner.max_iters)
         print_due = now - self.last_print_time >= (1 if self.bar else REPORT_INTERVAL_S)
         if record_due or print_due:
             self.last_print_time = now

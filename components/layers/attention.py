@@ -28,10 +28,7 @@ class MapAttention(nn.Module):
 
     def forward(self, maps: Tensor) -> Tensor:
         grid = torch.meshgrid(*(axis(size, like=maps) for size in maps.shape[-2:]), indexing="ij")
-        mixed: Tensor = self.layers(
-            maps + self.position(torch.stack(grid)[None].to(self.position.weight))
-        )
-        return mixed
+        return self.layers(maps + self.position(torch.stack(grid)[None].to(self.position.weight)))
 
 
 class _Layer(nn.Module):
@@ -53,5 +50,4 @@ class _Layer(nn.Module):
         query, key, value = tokens.permute(2, 0, 3, 1, 4).unbind()
         attended = F.scaled_dot_product_attention(query, key, value).transpose(1, 2).flatten(2)
         maps = maps + self.out(attended.unflatten(1, maps.shape[-2:]).permute(0, 3, 1, 2))
-        mixed: Tensor = maps + self.local(maps)
-        return mixed
+        return maps + self.local(maps)

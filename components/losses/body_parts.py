@@ -70,8 +70,7 @@ class BodyParts(nn.Module):
         small = small + F.mse_loss(facing, true_facing.to(facing))
         is_inside = true_inside[rows, joint_order].to(inside)
         small = small + 3 * F.binary_cross_entropy_with_logits(inside, is_inside)
-        total: Tensor = self.weight * (part_loss + shape_loss + self.others * small)
-        return total
+        return self.weight * (part_loss + shape_loss + self.others * small)
 
     def example(self, make: Any) -> tuple[Outputs, Batch]:
         """Return inputs for ``registry.check``."""

@@ -57,5 +57,4 @@ class Hidden(nn.Module):
         if self.skip_unlabelled:
             hidden = hidden * xy.isfinite().flatten(1).any(dim=1, keepdim=True)
         divergence = (prob.square().sum(dim=(-2, -1)) * prob[0, 0].numel()).log()
-        loss: Tensor = self.weight * (hidden * divergence).mean()
-        return loss
+        return self.weight * (hidden * divergence).mean()

@@ -45,5 +45,4 @@ class LocalDistance(nn.Module):
         # the offset keeps the mean defined in a window without any mass
         mean, _ = mean_around_peak(prob + 1e-12, row * width + column, self.radius)
         distances = ((mean - xy).square().sum(dim=-1) + SMOOTHING**2).sqrt()
-        loss: Tensor = self.weight * (distances * visible).sum() / visible.sum().clamp_min(1)
-        return loss
+        return self.weight * (distances * visible).sum() / visible.sum().clamp_min(1)

@@ -79,8 +79,7 @@ def scale_offsets(offsets: Any, sides: Any) -> Any:
 
 def offset_lengths(offsets: Array, sides: Any) -> Array:
     """Return the lengths (...) of converted offsets."""
-    lengths: Array = np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
-    return lengths
+    return np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
 
 
 class StillBaseline:
@@ -146,8 +145,7 @@ class ImageScore:
     def _score_frames(self, images: Tensor, targets: Tensor) -> Array:
         pairs = zip(images.clamp(0, 1).unbind(1), targets.unbind(1))
         scores = [self.compare(image, target) for image, target in pairs]
-        stacked: Array = torch.stack(scores, dim=1).cpu().numpy()
-        return stacked
+        return torch.stack(scores, dim=1).cpu().numpy()
 
     def guess(self, batch: Batch) -> Outputs | None:
         """Copy the source."""

@@ -63,5 +63,4 @@ class Containment:
 
 
 def _get_mask(batch: Batch) -> Tensor:
-    mask: Tensor = need(batch, "mask", "a dataset with foreground masks (data.test)")
-    return mask
+    return need(batch, "mask", "a dataset with foreground masks (data.test)")

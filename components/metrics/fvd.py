@@ -11,9 +11,8 @@ from torch import Tensor, nn
 from components.metrics._base import context_length
 from components.metrics.embedding_distance import frechet_distance
 from registry.contract import Batch, Outputs, need
-from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError
-from registry.io.external_weights import read_weights
+from registry.errors import ConfigError, MissingWeightsError
+from registry.io.downloads import read_weights
 from registry.roles import METRICS
 
 JACKKNIFE_GROUPS = 10  # groups of clips; the interval comes from leaving out one at a time
@@ -136,8 +135,7 @@ class I3d(nn.Module):
                 x = _pool(x, _POOLS[name])
             x = self.get_submodule(name)(x)
         x = F.avg_pool3d(x, (min(2, x.shape[2]), 7, 7), stride=1)
-        logits: Tensor = self.logits["conv3d"](x).mean(dim=(2, 3, 4))
-        return logits
+        return self.logits["conv3d"](x).mean(dim=(2, 3, 4))
 
 
 class _Unit(nn.Module):

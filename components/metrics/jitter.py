@@ -55,7 +55,10 @@ class Jitter(StillBaseline):
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
-        triples = _consecutive_triples(self.names)
+        rows = {key: row for row, key in enumerate(map(split_frame_number, self.names)) if key}
+        # the indices (N, 3) of the frames before, at and after each scored frame
+        around = ([rows.get((clip, i + step)) for step in (-1, 0, 1)] for clip, i in rows)
+        triples = np.array([each for each in around if None not in each], int)
         if not len(triples):
             raise ValueError(
                 "metrics/jitter: no three consecutive frames of a clip are evaluated. "
@@ -77,27 +80,11 @@ class Jitter(StillBaseline):
         return {"metric": "jitter", "unit": UNITS["image"], **row}
 
 
-def _consecutive_triples(names: list[str]) -> Array:
-    """Return the indices (N, 3) of the frames before, at and after each scored frame."""
-    indices: dict[tuple[str, int], int] = {}
-    for index, name in enumerate(names):
-        if key := split_frame_number(name):
-            indices[key] = index
-    triples = [
-        (indices[clip, i - 1], index, indices[clip, i + 1])
-        for (clip, i), index in indices.items()
-        if (clip, i - 1) in indices and (clip, i + 1) in indices
-    ]
-    return np.array(triples, int).reshape(-1, 3)
-
-
 def _finite_differences(points: list[Array], triples: Array) -> tuple[Array, Array]:
     """Return second and first differences in percent of the image, mean over known points (N,)."""
     before, current, after = np.concatenate(points)[triples.T]
-    second, first = (
-        offset_lengths(after - 2 * current + before, 100),
-        offset_lengths(after - current, 100),
-    )
+    second = offset_lengths(after - 2 * current + before, 100)
+    first = offset_lengths(after - current, 100)
     valid = np.isfinite(second)
     count = valid.sum(axis=1)
     unknown = np.full(len(count), np.nan)

@@ -9,8 +9,7 @@ from torch import Tensor, nn
 
 from components.metrics._base import ImageScore
 from registry.errors import ConfigError
-from registry.io.downloads import local_state_dict, torchvision_state_dict
-from registry.io.external_weights import read_weights
+from registry.io.downloads import local_state_dict, read_weights, torchvision_state_dict
 from registry.roles import METRICS
 
 # the convolutions before the last ReLU: index in torchvision's ``features`` -> slice of the network
@@ -42,8 +41,7 @@ class Lpips(ImageScore):
         """Return the distance of each image (B,)."""
         network = self.network.to(image.device)
         # normalize: from [0, 1] to the [-1, 1] that the network takes
-        distances: Tensor = network(image.float(), target.float(), normalize=True).flatten()
-        return distances
+        return network(image.float(), target.float(), normalize=True).flatten()
 
 
 @cache
@@ -70,7 +68,13 @@ def lpips_network(trunk: str) -> nn.Module:
         read_weights(Path(lpips.__file__).parent / "weights/v0.1/alex.pth"), strict=False
     )
     if state is None:
-        _init_random(network.net)
+        # He-scaled filters from a fixed seed, the same in every run and process
+        generator = torch.Generator().manual_seed(19)
+        for parameter in network.net.parameters():
+            if parameter.ndim == 4:
+                parameter.data.normal_(0, (2 / parameter[0].numel()) ** 0.5, generator=generator)
+            else:
+                parameter.data.zero_()
     else:
         try:
             network.net.load_state_dict(state)
@@ -96,14 +100,3 @@ def _load_trunk_weights(source: str) -> dict[str, Tensor]:
         raise ConfigError(
             f"{source}: not AlexNet weights with torchvision's names: no {error}."
         ) from error
-
-
-def _init_random(trunk: nn.Module) -> None:
-    """Draw He-scaled filters from a fixed seed, the same in every run and process."""
-    generator = torch.Generator().manual_seed(19)
-    for parameter in trunk.parameters():
-        if parameter.ndim == 4:
-            scale = (2 / parameter[0].numel()) ** 0.5
-            parameter.data.normal_(0, scale, generator=generator)
-        else:
-            parameter.data.zero_()

@@ -196,8 +196,7 @@ class Regression(KeypointScore):
                 pulls = self.penalty**0.5 * np.eye(num_features - intercept, num_features)
                 blocks = chain(blocks, [(pulls, np.zeros((len(pulls), y.shape[1])))])
             weights = least_squares(blocks)
-            keypoints: Array = x_test @ weights - self.shift
-            return keypoints
+            return x_test @ weights - self.shift
 
         return predict
 
@@ -216,7 +215,7 @@ class Regression(KeypointScore):
         if not annotated.all():  # each copy takes hundreds of megabytes on Human3.6M
             targets = targets[annotated]
         x = self._features(np.concatenate(self.fit_predictions)[annotated], self.intercept)
-        targets, inliers = fix_swapped_labels(x, targets, order, in_place=True, shift=self.shift)
+        targets, inliers = fix_swapped_labels(x, targets, order, shift=self.shift)
         y = targets.reshape(len(targets), -1)
         blocks = row_blocks(len(y))
         weights = least_squares(

@@ -7,10 +7,9 @@ from torch.nn import functional as F
 from components.layers.blocks import conv_block
 from components.layers.networks.light_unet import LightUNet
 from components.motions.dense_motion import local_motions
-from components.ops.freedom import freedom
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.rescale import shrink
-from components.ops.warp import warp
+from components.ops.warp import freedom, warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 

@@ -1,5 +1,6 @@
 """TPSM's dense motion: thin-plate splines through sets of landmarks, and their pixel weights."""
 
+from functools import partial
 from itertools import pairwise
 from typing import Any
 
@@ -124,7 +125,8 @@ class ThinPlate(nn.Module):
     ) -> Motion:
         downsampled = antialias_downsample(source, self.stride)
         height, width = downsampled.shape[-2:]
-        drawn = self._draw(landmarks, downsampled) - self._draw(source_landmarks, downsampled)
+        draw = partial(draw_round, variance=self.variance, size=(height, width), grid=self.grid)
+        drawn = draw(landmarks.xy) - draw(source_landmarks.xy)
         motions = self.motions(landmarks, source_landmarks, height, width, background)
         # all warped copies in one tall image: the source itself is not copied
         warped = warp(downsampled, motions.flatten(1, 2), align_corners=self.align_corners)
@@ -174,6 +176,3 @@ class ThinPlate(nn.Module):
         return torch.cat(
             (background_grid[:, None], spline_grids.unflatten(0, (len(background_grid), -1))), dim=1
         )
-
-    def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        return draw_round(landmarks.xy, self.variance, like.shape[-2:], self.grid)

@@ -72,7 +72,8 @@ class Spline:
         needs_grad = any(
             tensor.requires_grad for tensor in (self.control, self.weight, self.affine)
         )
-        if not (needs_grad or is_traced()) and self.control.is_cpu and self._shares_control():
+        is_plain = not (needs_grad or is_traced()) and self.control.is_cpu
+        if is_plain and (len(self.control) == 1 or self.control.stride(0) == 0):  # shared by all
             control = tuple(map(tuple, self.control[0].tolist()))
             basis = _grid_basis(
                 control, self.kernel, self.canvas, height, width, grid, self.weight.dtype
@@ -81,9 +82,6 @@ class Spline:
             return (factors @ basis).mT.unflatten(1, (height, width))
         xy = plane(height, width, grid, self.weight).flatten(0, 1)[None]
         return self(xy).unflatten(1, (height, width))
-
-    def _shares_control(self) -> bool:
-        return len(self.control) == 1 or self.control.stride(0) == 0
 
     def slope(self, xy: Tensor) -> Tensor:
         """Return the derivative dT/dp; row i holds the derivatives of coordinate i.

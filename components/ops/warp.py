@@ -9,6 +9,8 @@ from components.ops.backend.memory_format import match_memory_format
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.rescale import enlarge
 
+HALF_FREEDOM = 0.05  # the largest displacement at which a network has half of its influence
+
 
 def warp(
     image: Tensor,
@@ -57,3 +59,15 @@ def warp_at_own_size(
     shifts = enlarge((grid - plane(rows, columns, like=grid)).movedim(-1, 1), (height, width))
     coords = plane(height, width, like=shifts).movedim(-1, 0).contiguous()
     return warp(at_least_float32(image), (shifts + coords).movedim(1, -1), "border", mode=mode)
+
+
+def freedom(displacements: Tensor) -> Tensor:
+    """Return how far a network may depart from plain warping: 0 if nothing moves, and at most 1.
+
+    A picture in its own pose then stays as it is, even if it is unlike the training images.
+
+    Shapes:
+        (B, ...) -> (B, 1, 1, 1), without gradient
+    """
+    largest = at_least_float32(displacements).detach().abs().flatten(1).amax(dim=1)
+    return (largest / (largest + HALF_FREEDOM))[:, None, None, None]

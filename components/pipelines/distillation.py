@@ -1,9 +1,7 @@
 """A trained landmark model teaches a small network on unlabelled images."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -16,11 +14,8 @@ from components.wiring.connections import connect_detector
 from registry.contract import Batch, Landmarks, Outputs, need, nested
 from registry.data.loader import RunCache
 from registry.errors import ConfigError
-from registry.protocols import Bottleneck, Encoder, Pipeline, ShapePrior
+from registry.protocols import BatchPredictor, Bottleneck, Encoder, Pipeline, ShapePrior
 from registry.roles import PIPELINES
-
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor
 
 MAX_POSES = 5000  # of data.prior
 
@@ -87,9 +82,7 @@ class Distillation(BasePipeline):
         return xy if self.prior is None else self.prior(xy)
 
     def _teacher_landmarks(self, images: Tensor) -> Tensor:
-        assert self.teacher is not None
-        xy: Tensor = need(self.teacher.predict(images), "landmarks").xy
-        return xy
+        return need(self.teacher.predict(images), "landmarks").xy
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
         """Return the images of ``data.train``, labelled by the teacher.

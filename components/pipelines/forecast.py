@@ -1,35 +1,28 @@
 """Video prediction: a predictor extrapolates landmarks, and a trained pipeline renders them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 
-from components.base_pipeline import BasePipeline, predict_with_grad, split_clip
+from components.base_pipeline import BasePipeline, group_parameters, predict_with_grad, split_clip
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
 from components.ops.image.rescale import enlarge
 from components.ops.landmark_states import constant_velocity, from_states, to_states
 from components.ops.regions import find_silhouette
-from components.rendering.animation import RenderingMixin, as_renders, find_poses
+from components.rendering.animation import RenderingMixin, as_renders, find_layer_names, find_poses
 from components.rendering.context_background import context_background
-from components.rendering.methods import find_layer_names
-from components.training.parameter_groups import group_parameters
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
 from registry.errors import ConfigError
 from registry.limits import check_forecast_length
-from registry.protocols import Pipeline, Predictor, Renders
+from registry.protocols import BatchPredictor, Pipeline, Predictor, Renders
 from registry.roles import PIPELINES
-
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor
 
 # state type -> (required field of Landmarks, its name in errors, bottlenecks that provide it)
 STATE_MATRICES = {
@@ -125,9 +118,7 @@ class Forecast(RenderingMixin, BasePipeline):
 
     def training_states(self, batch: Batch) -> Tensor:
         """Return the true states (B, train_context + steps, K, S) of a training batch."""
-        states = batch.states
-        if states is None:
-            states = self.read(need(batch, "frames"))
+        states = self.read(need(batch, "frames")) if batch.states is None else batch.states
         clip_length = self.train_context + self.steps
         if states.shape[1] < clip_length:
             raise ValueError(

@@ -1,8 +1,6 @@
 """End-to-end video prediction: a predictor maps frames to future frames, without landmarks."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -13,11 +11,8 @@ from components.ops.latent_noise import fixed_noise
 from components.training.gan_single_backward import critic_scores
 from registry.contract import Batch, Outputs, need
 from registry.limits import check_forecast_length
-from registry.protocols import Critic, FramePredictor
+from registry.protocols import BatchPredictor, Critic, FramePredictor
 from registry.roles import PIPELINES
-
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor
 
 
 @PIPELINES.register_module("pipelines/next_frames")

@@ -1,12 +1,9 @@
 """Video prediction for a person: a predictor continues the joints, and their parts are drawn."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 import numpy as np
 import torch
@@ -37,6 +34,7 @@ from registry.findings import Finding, warn
 from registry.limits import MAX_FORECAST_SECONDS, check_forecast_length, refuse_above
 from registry.protocols import (
     AppearanceEncoder,
+    BatchPredictor,
     Bottleneck,
     Compositor,
     Encoder,
@@ -47,9 +45,6 @@ from registry.protocols import (
 )
 from registry.roles import PIPELINES
 from registry.type_aliases import Array
-
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor
 
 MIN_STATES = 2  # which show a motion
 MARGIN = 0.04  # of the crop around a person; what the mask misses within it is removed too
@@ -161,7 +156,7 @@ class PoseForecast(Articulated):
         }
 
     def _copy_last(self, batch: Batch) -> Outputs:
-        outputs = self._roll_out(batch, _stand_still)
+        outputs = self._roll_out(batch, lambda seen, steps: seen[:, -1:].expand(-1, steps, -1, -1))
         if batch.frames is None:
             return outputs
         last = batch.frames[:, self.context - 1 : self.context]
@@ -370,7 +365,3 @@ def _interpolate(states: Tensor, times: Tensor) -> Tensor:
     times = times.to(states).clamp(0, len(states) - 1)
     before = times.long().clamp_max(len(states) - 2)
     return torch.lerp(states[before], states[before + 1], (times - before)[:, None, None])
-
-
-def _stand_still(states: Tensor, steps: int) -> Tensor:
-    return states[:, -1:].expand(-1, steps, -1, -1)

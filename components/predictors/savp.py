@@ -112,8 +112,7 @@ class Savp(nn.Module):
             self.divergence = kl_divergence(mean, log_var, torch.zeros_like(mean), 0 * log_var)
             inferred = reparameterize(mean, log_var, noise[:, :num_pairs])
             noise = torch.cat((inferred, noise[:, num_pairs:]), dim=1)
-        latents: Tensor = self.vectors(noise)[0]
-        return latents
+        return self.vectors(noise)[0]
 
     def _predict_frame(
         self, image: Tensor, first: Tensor, latent: Tensor, memory: Memory
@@ -124,9 +123,8 @@ class Savp(nn.Module):
             x = F.avg_pool2d(layer(_concat_latent(x, latent)), 2)
             x = self._step_lstm(index, x, latent, memory)
             levels.append(x)
-        kernels = at_least_float32(self.kernels(x.flatten(1))).unflatten(
-            1, (NUM_KERNELS, KERNEL_SIZE, KERNEL_SIZE)
-        )
+        kernels = at_least_float32(self.kernels(x.flatten(1)))
+        kernels = kernels.unflatten(1, (NUM_KERNELS, KERNEL_SIZE, KERNEL_SIZE))
         centre = torch.zeros_like(kernels)
         centre[..., KERNEL_SIZE // 2, KERNEL_SIZE // 2] = 1
         kernels = (kernels + centre).clamp_min(MIN_KERNEL_WEIGHT)

@@ -89,7 +89,12 @@ class ShapeModel(nn.Module):
         Raises:
             ValueError: there are fewer than two of either, or K or J is not as declared.
         """
-        self._check(landmarks, poses)
+        names = ("num_landmarks", "images"), ("num_keypoints", "complete poses")
+        for (argument, noun), points, side in zip(names, (landmarks, poses), self.weight.shape):
+            if len(points) < MIN_SAMPLES:
+                raise ValueError(f"it needs at least {MIN_SAMPLES} {noun}, and has {len(points)}")
+            if 2 * points.shape[1] != side:
+                raise ValueError(f"the {noun} need {argument}={points.shape[1]}, not {side // 2}")
         landmarks, poses = landmarks.cpu().double(), poses.cpu().double()
         if self.mirror_order is not None:
             mirrored = poses[:, self.mirror_order] * poses.new_tensor([-1, 1])
@@ -113,14 +118,6 @@ class ShapeModel(nn.Module):
         weight = torch.linalg.solve(gram, centred.T @ y)
         self.weight.copy_(weight)
         self.bias.copy_(y.mean(dim=0) - x.mean(dim=0) @ weight)
-
-    def _check(self, landmarks: Tensor, poses: Tensor) -> None:
-        names = ("num_landmarks", "images"), ("num_keypoints", "complete poses")
-        for (argument, noun), points, side in zip(names, (landmarks, poses), self.weight.shape):
-            if len(points) < MIN_SAMPLES:
-                raise ValueError(f"it needs at least {MIN_SAMPLES} {noun}, and has {len(points)}")
-            if 2 * points.shape[1] != side:
-                raise ValueError(f"the {noun} need {argument}={points.shape[1]}, not {side // 2}")
 
 
 def _centroid_and_size(points: Tensor) -> tuple[Tensor, Tensor]:
@@ -218,5 +215,4 @@ def _power(matrix: Tensor, exponent: float) -> Tensor:
     """Return a power of a symmetric matrix, without the directions in which it vanishes."""
     values, vectors = torch.linalg.eigh(matrix)
     is_kept = values > 1e-12 * values[-1].clamp_min(1e-12)
-    powered: Tensor = vectors[:, is_kept] * values[is_kept] ** exponent @ vectors[:, is_kept].T
-    return powered
+    return vectors[:, is_kept] * values[is_kept] ** exponent @ vectors[:, is_kept].T

@@ -14,9 +14,8 @@ from components.data.media.files import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-LABEL_PATTERN = re.compile(
-    r"(\d+)_\d+_\d+_.*_lm\.mat"
-)  # subject, session, recording, camera, flash
+# subject, session, recording, camera, flash
+LABEL_PATTERN = re.compile(r"(\d+)_\d+_\d+_.*_lm\.mat")
 
 
 @READERS.register_module("readers/multipie")

@@ -20,21 +20,8 @@ from components.data.media.frame_iterators import iter_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-PENN_ACTION = (
-    "head",
-    "left_shoulder",
-    "right_shoulder",
-    "left_elbow",
-    "right_elbow",
-    "left_wrist",
-    "right_wrist",
-    "left_hip",
-    "right_hip",
-    "left_knee",
-    "right_knee",
-    "left_ankle",
-    "right_ankle",
-)
+LIMB_JOINTS = ("shoulder", "elbow", "wrist", "hip", "knee", "ankle")
+PENN_ACTION = ("head", *(f"{side}_{joint}" for joint in LIMB_JOINTS for side in ("left", "right")))
 
 
 @READERS.register_module("readers/penn_action")

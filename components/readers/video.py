@@ -426,10 +426,8 @@ class Video(Recordings):
         visible = np.zeros(xy.shape[:2], int)
         for index, frame in enumerate(frames):
             if frame in rows:
-                xy[index], visible[index] = (
-                    self.labels.xy[rows[frame]],
-                    self.labels.visible[rows[frame]],
-                )
+                xy[index] = self.labels.xy[rows[frame]]
+                visible[index] = self.labels.visible[rows[frame]]
         return {"xy": xy, "visible": visible}
 
 

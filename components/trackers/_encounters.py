@@ -184,8 +184,7 @@ def _swap_costs(
         spread = np.minimum((MIN_SPREAD + 2 * step) * gap**0.75, MAX_SPREAD)
         spread[gap > memory] = MAX_SPREAD
         distance = np.where((before >= 0) & (after >= 0), poses.distance(before, after), spread)
-        total: Array = 2 * np.log(spread + distance**2 / spread) + LOSS_COST * (gap > 1)
-        return total
+        return 2 * np.log(spread + distance**2 / spread) + LOSS_COST * (gap > 1)
 
     (a, next_a), (b, next_b) = around(first), around(second)
     costs = cost(a, next_b) + cost(b, next_a) - cost(a, next_a) - cost(b, next_b)

@@ -73,8 +73,7 @@ class Looks:
 
     def ratios(self, a: int, b: int) -> Array:
         """Return the held-out log likelihood ratios (B,) of two individuals."""
-        ratios: Array = self.held_out[:, a] - self.held_out[:, b]
-        return ratios
+        return self.held_out[:, a] - self.held_out[:, b]
 
     def rows_of(self, a: int, b: int) -> tuple[Array, Array]:
         """Return the samples of each of two individuals that have such a ratio."""

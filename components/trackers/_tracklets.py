@@ -35,8 +35,7 @@ class Poses:
         """Return the weighted mean distance between the points of detections, which broadcast."""
         weights = self.weights[first] * self.weights[second]
         distances = np.abs(self.points[first] + shift - self.points[second])
-        mean: Array = (weights * distances).sum(axis=-1) / weights.sum(axis=-1)
-        return mean
+        return (weights * distances).sum(axis=-1) / weights.sum(axis=-1)
 
 
 def normalize(instances: Instances, body_length: float) -> Poses:

@@ -42,8 +42,7 @@ def _mean_feature(encoding: Encoding) -> Tensor:
     area = foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
     with torch.autocast(features.device.type, enabled=False):
         sums = foreground.to(features).flatten(2) @ features.flatten(2).mT  # in one pass
-    mean: Tensor = sums.mT[..., None] / area
-    return mean
+    return sums.mT[..., None] / area
 
 
 def _fill_background(encoding: Encoding, mean: Tensor) -> Tensor:

@@ -20,8 +20,8 @@ from registry.data.loader import (
 )
 from registry.errors import ConfigError
 from registry.framing import unwrap_dataset
-from registry.optional_methods import call_optional, find_method
 from registry.roles import DATASETS, ENCODERS
+from registry.signatures import call_optional, find_method
 
 NUM_FIT_IMAGES = 128
 NUM_FIT_POSES = 1000

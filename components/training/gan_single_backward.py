@@ -55,11 +55,8 @@ def critic_scores(
     detached_condition = [value.detach() for value in condition]
     fake_inputs = [fake.detach(), *detached_condition]
     if replay is not None:
-        fake_inputs = list(
-            replay(torch.cat(fake_inputs, dim=1)).split(
-                [value.shape[1] for value in fake_inputs], dim=1
-            )
-        )
+        channels = [value.shape[1] for value in fake_inputs]
+        fake_inputs = list(replay(torch.cat(fake_inputs, dim=1)).split(channels, dim=1))
     generator = as_judgement(frozen_call(critic, fake, *condition))
     real_features: tuple[Tensor, ...] = ()
     if generator.features:

@@ -40,9 +40,8 @@ class TpsSolved:
         moved = control + random.uniform(-self.displacement, self.displacement, 8, 2)
         scale = random.uniform(0.95 * self.scale, 1.05 * self.scale, 1, 2)
         angle = random.uniform(-self.rotation, self.rotation)
-        scale_center, rotation_center = random.uniform(-self.offset, self.offset, 2, 1, 2).unbind(
-            dim=1
-        )
+        centers = random.uniform(-self.offset, self.offset, 2, 1, 2)
+        scale_center, rotation_center = centers.unbind(dim=1)
         moved = scale * (moved - scale_center) + scale_center - rotation_center
         matrix = affine_matrix(angle, torch.ones_like(rotation_center[:, 0]), rotation_center[:, 0])
         return fit(control, moved @ matrix[..., :2].transpose(1, 2) + matrix[:, None, :, 2])

@@ -41,7 +41,9 @@ def connect_encoder(wiring: Wiring, needs: Sequence[str]) -> Encoding:
     if _anchors_features(wiring, encoding):
         _wrap(wiring, _describe_head(wiring, encoding, port, accepted, INNER), INNER)
         return _encode(wiring)
-    if _is_frozen_backbone(wiring) and port.layout == "map" and port.blank is None:
+    is_pretrained = wiring.argument("encoder.weights") not in (None, "random")
+    is_backbone = is_pretrained and wiring.argument("encoder.frozen") and not _has_heatmaps(wiring)
+    if is_backbone and port.layout == "map" and port.blank is None:
         _wrap(wiring, {"type": PRETRAINED_HEAD, "num_landmarks": draft.num_landmarks})
         features = min(wiring.argument("encoder.features"), count_channels(encoding.maps))
         draft.set(wiring.key("encoder.features"), features)
@@ -86,11 +88,6 @@ def _encode(wiring: Wiring) -> Encoding:
         parts = [wiring.draft.build(wiring.key(s)) for s in ("encoder", "bottleneck", "backbone")]
         return as_encoding(on_backbone(*parts).eval()(wiring.image))
     return encoding
-
-
-def _is_frozen_backbone(wiring: Wiring) -> bool:
-    is_pretrained = wiring.argument("encoder.weights") not in (None, "random")
-    return is_pretrained and bool(wiring.argument("encoder.frozen")) and not _has_heatmaps(wiring)
 
 
 def _anchors_features(wiring: Wiring, encoding: Encoding) -> bool:

@@ -13,7 +13,7 @@ from registry.composition.misfit import get_node
 from registry.composition.published import build_as_published, find_training_parts
 from registry.errors import ConfigError, format_error
 from registry.findings import Finding
-from registry.optional_methods import find_method
+from registry.signatures import find_method
 from registry.typecheck import is_shipped
 
 # The methods through which parts learn from the training data before the first step.

@@ -79,9 +79,8 @@ def _find_place(cfg: Mapping[str, Any], part: str, init_cfg: Mapping[str, Any], 
     trained = get_node(init_cfg, model_key(source))
     if trained is not None and own == trained:
         return part
-    if (shapes := _weight_shapes(cfg, part)) is not None and shapes == _weight_shapes(
-        init_cfg, source
-    ):
+    shapes = _weight_shapes(cfg, part)
+    if shapes is not None and shapes == _weight_shapes(init_cfg, source):
         return part
     slot = part.partition(".")[0]
     inner = find_parts(get_node(cfg, model_key(slot)), slot)

@@ -36,8 +36,7 @@ def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) ->
     if cfg.get("keypoint_names") != FROM_PRIOR or not get_node(cfg, "data.prior"):
         return []
     try:
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # the run itself will give these
+        with warnings.catch_warnings(action="ignore"):  # the run itself will give these
             prior = build(cfg["data"]["prior"], "data.prior", "datasets")
     except ConfigError, OSError:
         return []

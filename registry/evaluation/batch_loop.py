@@ -14,8 +14,6 @@ An observer of this library reduces each batch to a tuple with ``_condense``, to
 most, and the first process adds its fields with ``_absorb``.
 """
 
-from __future__ import annotations
-
 import copy
 import io
 import math
@@ -25,7 +23,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import torch
@@ -36,15 +34,13 @@ from registry.config.sections import parse_section
 from registry.contract import Batch, map_tensors
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
 from registry.evaluation.last_frame import can_score
+from registry.protocols import BatchPredictor, Metric
 from registry.runtime.allocator import release_freed_memory
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import map_distributed
 from registry.typecheck import is_shipped
 
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor, Metric
-
-    Metrics = dict[str, Metric]
+Metrics = dict[str, Metric]
 
 RELEASE_EVERY = 20  # batches
 BATCHES_PER_MESSAGE = 16  # so that the first process never holds all images of another

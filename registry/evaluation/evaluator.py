@@ -5,12 +5,10 @@ This file chooses the metrics and what they score. ``batch_loop.py`` passes over
 keypoint metrics run once for all metrics that name the same class.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
@@ -20,10 +18,7 @@ from registry.data.feature_cache import FeatureCache, active_feature_cache, use_
 from registry.data.loader import LazyDatasets, iter_batches
 from registry.data.value_ranges import check_images
 from registry.errors import ConfigError
-from registry.evaluation.batch_loop import (
-    make_predictor,
-    score_predictors,
-)
+from registry.evaluation.batch_loop import Metrics, make_predictor, score_predictors
 from registry.evaluation.keypoint_names import find_model_names, get_names, pair_names
 from registry.evaluation.last_frame import with_last_frame
 from registry.evaluation.leakage import LeakageDetector
@@ -34,10 +29,7 @@ from registry.findings import Finding
 from registry.io import checkpoint
 from registry.io.atomic import write_json
 from registry.io.start_weights import Weights, find_changed
-
-if TYPE_CHECKING:
-    from registry.evaluation.batch_loop import Metrics
-    from registry.protocols import BatchPredictor
+from registry.protocols import BatchPredictor
 
 
 def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
@@ -70,9 +62,11 @@ def applicable_metrics(
     skipped = [name for name, m in metrics.items() if m.fits and datasets("fit") is None]
     notes = [f"no {', '.join(skipped)}: {datasets.absence('fit')}"] if skipped else []
     for name, metric in metrics.items():
-        if hasattr(metric, "_skipped_without_labels") and _lacks_labels(datasets(split)):
-            skipped.append(name)
-            notes.append(f"no {name}: data.{split} has no labels")
+        if hasattr(metric, "_skipped_without_labels"):
+            first = iter_batches(datasets(split), range(min(len(datasets(split)), 1)), 1)
+            if any("keypoints" not in arrays for arrays in first):
+                skipped.append(name)
+                notes.append(f"no {name}: data.{split} has no labels")
     return {name: metric for name, metric in metrics.items() if name not in skipped}, notes
 
 
@@ -98,11 +92,6 @@ def build_split_metrics(
                 + ", ".join(unpaired)
             )
     return metrics, notes
-
-
-def _lacks_labels(dataset: Any) -> bool:
-    batches = iter_batches(dataset, range(min(len(dataset), 1)), 1)
-    return any("keypoints" not in arrays for arrays in batches)
 
 
 def evaluate(

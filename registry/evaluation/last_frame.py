@@ -1,17 +1,13 @@
 """The baseline of every forecast: repeat the last frame that the model was given."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from registry.contract import Batch, Outputs
 from registry.data.loader import sample_fixed
-from registry.optional_methods import find_method
-
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor, Metric
+from registry.protocols import BatchPredictor, Metric
+from registry.signatures import find_method
 
 NAME = "copy_last"
 

@@ -203,10 +203,8 @@ class FrameSample:
         """Describe the images that are also in ``other``, perhaps mirrored; empty if none."""
         if not self.thumbnails or not other.thumbnails:
             return ""
-        images, other_images = (
-            _standardize(torch.cat(self.thumbnails)),
-            _standardize(torch.cat(other.thumbnails)),
-        )
+        images = _standardize(torch.cat(self.thumbnails))
+        other_images = _standardize(torch.cat(other.thumbnails))
         mean = images.mean(dim=0)
         norms = (images - mean).flatten(1).norm(dim=1)
         correlation = torch.stack(
@@ -216,9 +214,8 @@ class FrameSample:
             ]
         )
         # blank images would all match each other
-        is_duplicate = (correlation.amax(dim=0) > DUPLICATE_CORRELATION) & (
-            norms > 0.1 * norms.median()
-        )
+        is_duplicate = correlation.amax(dim=0) > DUPLICATE_CORRELATION
+        is_duplicate &= norms > 0.1 * norms.median()
         if not is_duplicate.any():
             return ""
         mirrored = ", mirrored" if (correlation[1] > correlation[0])[is_duplicate].all() else ""

@@ -1,11 +1,9 @@
 """A disk cache of landmarks, for evaluations that are interrupted, repeated or distributed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from zipfile import BadZipFile
 
 import numpy as np
@@ -15,10 +13,7 @@ from torch import Tensor, nn
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
-from registry.type_aliases import Array
-
-if TYPE_CHECKING:
-    from registry.protocols import BatchPredictor
+from registry.protocols import BatchPredictor
 
 CACHED_FIELDS = ("xy", "cov", "affine", "score")  # of Landmarks; their maps would fill the disk
 TOLERANCE = 1e-3  # between cached and recomputed landmarks; CPUs round differently
@@ -67,7 +62,12 @@ class PredictionCache:
         else:
             arrays = _read_file(file)
             if not self.verified:
-                self._verify(arrays["xy"], images)
+                if not np.abs(arrays["xy"] - self._predict(images)["xy"]).max() < TOLERANCE:
+                    raise ConfigError(
+                        f"the landmarks in '{self.folder}' are not those that this model finds "
+                        "now: the code has changed since. Delete that folder."
+                    )
+                self.verified = True
         fields: dict[str, Any] = {k: torch.tensor(v).to(images.device) for k, v in arrays.items()}
         return Outputs(landmarks=Landmarks(**fields))
 
@@ -75,14 +75,6 @@ class PredictionCache:
         landmarks = self.predictor(Batch(driving=images)).landmarks
         values = {name: getattr(landmarks, name) for name in CACHED_FIELDS}
         return {k: v.float().cpu().numpy() for k, v in values.items() if v is not None}
-
-    def _verify(self, cached_xy: Array, images: Tensor) -> None:
-        if not np.abs(cached_xy - self._predict(images)["xy"]).max() < TOLERANCE:
-            raise ConfigError(
-                f"the landmarks in '{self.folder}' are not those that this model finds now: the "
-                "code has changed since. Delete that folder."
-            )
-        self.verified = True
 
 
 def _read_file(file: Path) -> dict[str, Any]:

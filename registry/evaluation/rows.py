@@ -1,26 +1,22 @@
 """Assemble the rows of ``metrics.json`` from metrics that have seen the test set."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.evaluation.batch_loop import Metrics
 from registry.evaluation.keypoint_names import get_names, reorder
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.results_table import RIDGE_KEY, store_notes
 from registry.findings import Finding
+from registry.protocols import Metric
 from registry.runtime.precision import PRECISION_KEY
-
-if TYPE_CHECKING:
-    from registry.evaluation.batch_loop import Metrics
-    from registry.protocols import Metric
 
 
 @dataclass

@@ -17,7 +17,6 @@ import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 from pathlib import Path
-from types import FrameType
 
 from registry.io import locks
 
@@ -103,10 +102,15 @@ def copy_permissions(old: Path, new: Path) -> None:
             new.chmod(mode | stat.S_IRWXU if new.is_dir() else mode)
 
 
+def write_text(path: Path, text: str, errors: str = "strict") -> None:
+    """Write text as UTF-8, with :func:`atomic_write`."""
+    with atomic_write(path) as temporary:
+        temporary.write_text(text, encoding="utf-8", errors=errors)
+
+
 def write_json(path: Path, value: object, indent: int | None = 2) -> None:
     """Write plain data as JSON, with :func:`atomic_write`."""
-    with atomic_write(path) as temporary:
-        temporary.write_text(json.dumps(value, indent=indent) + "\n", encoding="utf-8")
+    write_text(path, json.dumps(value, indent=indent) + "\n")
 
 
 def shorten(name: str) -> str:
@@ -155,9 +159,8 @@ def _translate_error(error: Exception, path: Path, temporary: Path | None = None
     """Return a WriteError if the disk caused ``error``; otherwise ``error`` itself."""
     if isinstance(error, WriteError):
         return error
-    if nested := TEMPORARY_NAME_PATTERN.fullmatch(
-        path.name
-    ):  # a nested atomic_write: name the final file
+    # a nested atomic_write: name the final file
+    if nested := TEMPORARY_NAME_PATTERN.fullmatch(path.name):
         path = path.with_name(nested[1] + (nested[2] or ""))
     code, hidden = None, [str(temporary), str(_lock_file_for(temporary))] if temporary else []
     if isinstance(error, OSError) and error.filename in (None, str(path), *hidden):
@@ -228,13 +231,10 @@ def _exit_on_signals() -> Iterator[None]:
         if is_main_thread and signal.getsignal(signum) is signal.SIG_DFL
     ]
     for signum in unhandled:
-        signal.signal(signum, _exit_with_signal)
+        # the exit status that shells report for a signal
+        signal.signal(signum, lambda number, _: sys.exit(128 + number))
     try:
         yield
     finally:
         for signum in unhandled:
             signal.signal(signum, signal.SIG_DFL)
-
-
-def _exit_with_signal(signum: int, _: FrameType | None) -> None:
-    sys.exit(128 + signum)  # the exit status that shells report for a signal

@@ -19,15 +19,15 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry.errors import ConfigError
+from registry.errors import ConfigError, list_some
 from registry.framing import FRAMING_KEY
 from registry.io.atomic import atomic_write
 from registry.io.provenance import RELEASE
 from registry.legacy_weights import is_legacy_file
 from registry.migrations.configs import RELEASE_KEY, migrate_config
-from registry.optional_methods import accepts
 from registry.runtime import shell
 from registry.runtime.device import select_device
+from registry.signatures import accepts
 
 DIGEST_PREFIX = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
 COMMENT_BYTES = len(DIGEST_PREFIX) + 64
@@ -106,10 +106,8 @@ def _hash_prefix(file: BinaryIO, size: int) -> bytes:
     """Return the SHA-256 of the first ``size`` bytes, and leave the position after them."""
     file.seek(0)
     hasher = hashlib.sha256()
-    while size:
-        block = file.read(min(size, 1 << 20))
-        if not block:
-            break  # the file was truncated meanwhile; the digest will differ
+    # if the file was truncated meanwhile, the digest will differ
+    while block := file.read(min(size, 1 << 20)):
         hasher.update(block)
         size -= len(block)
     return hasher.hexdigest().encode()
@@ -316,10 +314,8 @@ def check_state_dict(
         if (a.is_complex(), a.is_floating_point()) != (b.is_complex(), b.is_floating_point())
     ]
     if problems:
-        suffix = f" and {len(problems) - 3} more" if len(problems) > 3 else ""
-        raise ConfigError(
-            f"{label}: the weights do not fit the model: {'; '.join(problems[:3])}{suffix}."
-        )
+        listed = list_some(problems, separator="; ")
+        raise ConfigError(f"{label}: the weights do not fit the model: {listed}.")
 
 
 def get_rng_state() -> dict[str, Any]:

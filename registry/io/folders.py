@@ -19,7 +19,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
 
-from registry.errors import MissingWeightsError
+from registry.errors import MissingWeightsError, list_some
 from registry.io import provenance
 from registry.io.atomic import WriteError, find_stale_files, shorten
 from registry.io.locks import exclusive_lock
@@ -144,11 +144,8 @@ def claim_folder(
     with _lock(folder / f".claim{rank or ''}", folder, _busy_message(folder, flag)):
         if owner is not None:
             provenance.check_owner(folder, owner, flag)
-        token = _reentrant.set((*_reentrant.get(), key) if reentrant else _reentrant.get())
-        try:
+        with _reentrant.set((*_reentrant.get(), key) if reentrant else _reentrant.get()):
             yield
-        finally:
-            _reentrant.reset(token)
         find_stale_files(folder, remove=True)  # not before, since a refusal changes nothing
 
 
@@ -182,11 +179,8 @@ def claim_file(
     with _lock(lock_file_of(path), path, "" if wait else _busy_message(path)) as has_locks:
         if clean:
             find_stale_files(path.parent, remove=True, recursive=False)
-        token = _claimed.set((*_claimed.get(), path) if kind else _claimed.get())
-        try:
+        with _claimed.set((*_claimed.get(), path) if kind else _claimed.get()):
             yield has_locks
-        finally:
-            _claimed.reset(token)
 
 
 def lock_file_of(path: Path) -> Path:
@@ -232,9 +226,7 @@ def remove_outdated(folder: Path, earlier: Mapping[str, str | None]) -> None:
                 file.parent.rmdir()
     for files, text in (removed, "removed, as"), (kept, "kept, but possibly"):
         if files:
-            more = f" and {len(files) - 3} more" if len(files) > 3 else ""
-            names = ", ".join(map(str, files[:3]))
-            write_line(f"{text} outdated by the new result: {names}{more}")
+            write_line(f"{text} outdated by the new result: {list_some(files)}")
 
 
 def replace_outputs(folder: Path, result: str, files: Iterable[Path]) -> None:
@@ -249,11 +241,8 @@ def replace_outputs(folder: Path, result: str, files: Iterable[Path]) -> None:
 
 def sha256(file: Path) -> str:
     """Return the SHA-256 of all bytes of a file."""
-    digest = hashlib.sha256()
     with file.open("rb") as stream:
-        while block := stream.read(1 << 20):
-            digest.update(block)
-    return digest.hexdigest()
+        return hashlib.file_digest(stream, "sha256").hexdigest()
 
 
 class LeftOut:

@@ -93,7 +93,8 @@ def _acquire(file: Path, busy: str) -> tuple[int, bool]:
                 time.sleep(0.05)  # `is_stale` holds a lock for a moment
                 acquired = lock(descriptor)
             if acquired is False:
-                raise ConfigError(busy.replace("{}", _read_holder(descriptor)))
+                names = (h[1] for h in _read_holders(descriptor) if h[1].isprintable())
+                raise ConfigError(busy.replace("{}", next(names, "another process")))
             if acquired is None:
                 _queue(descriptor, file, busy)
             if is_same_file(descriptor, file):  # otherwise its holder has removed it meanwhile
@@ -136,10 +137,6 @@ def _read_holders(descriptor: int) -> list[re.Match[str]]:
         text = "p" + os.read(descriptor, 1 << 16).decode("utf-8", "replace")
         return list(HOLDER_PATTERN.finditer(text))
     return []
-
-
-def _read_holder(descriptor: int) -> str:
-    return next((h[1] for h in _read_holders(descriptor) if h[1].isprintable()), "another process")
 
 
 def _find_living_holder(descriptor: int) -> str | None:
@@ -251,9 +248,8 @@ def is_stale(file: Path, *, remove: bool = False) -> bool:
             return False
         # ctime too, because a writer may have reset mtime
         expired = time.time() - max(status.st_mtime, status.st_ctime) > STALE_AGE_S
-        descriptor = open_lock_file(
-            file, os.O_RDWR
-        )  # network file systems lock only what can be written
+        # network file systems lock only what can be written
+        descriptor = open_lock_file(file, os.O_RDWR)
     except OSError:
         return False
     try:

@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 from registry.protocols.networks import Encoder, Network
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 
-if TYPE_CHECKING:  # registering a dataset must not import torch
+if TYPE_CHECKING:  # registering a dataset must not import torch or NumPy
     import numpy as np
     from numpy.typing import NDArray
     from torch import Tensor
 
     from registry.contract import Landmarks, Outputs
     from registry.instances import Detections, Identities, Instances
-if TYPE_CHECKING:  # registering a dataset must not import NumPy
     from registry.subjects import Subjects
 
 

@@ -10,9 +10,8 @@ from functools import cache
 
 import torch
 
-from registry.errors import ConfigError, first_line
+from registry.errors import ConfigError, first_line, format_count
 from registry.runtime.progress import write_line
-from registry.wording import format_count
 
 MIN_FREE_BYTES = 2**28  # a GPU with less counts as full
 # the number of processes that torchrun, Slurm and MPI have started
@@ -135,8 +134,7 @@ def _probe_gpu(device: torch.device) -> int:
     ``torch.cuda.is_available`` only asks the driver, which also lists GPUs that are too old or too
     new for the installed torch.
     """
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # torch's paragraphs about such a GPU
+    with warnings.catch_warnings(action="ignore"):  # torch's paragraphs about such a GPU
         ones = torch.ones(1, 1, 3, 3, device=device)
         torch.conv2d(ones, ones).item()  # waits, since a kernel's error may come late
         return torch.cuda.mem_get_info(ones.device)[0] + torch.cuda.memory_reserved(ones.device)
@@ -158,10 +156,9 @@ def use_device(name: str | torch.device | None) -> Iterator[torch.device]:
         device(type='cpu')
     """
     device = select_device(name)
-    with contextlib.ExitStack() as stack:
-        stack.callback(_requested.reset, _requested.set(device))
-        if device.index is not None:  # memory statistics and kernels refer to the current GPU
-            stack.enter_context(torch.cuda.device(device))
+    # memory statistics and kernels refer to the current GPU
+    current = contextlib.nullcontext() if device.index is None else torch.cuda.device(device)
+    with _requested.set(device), current:
         yield device
 
 

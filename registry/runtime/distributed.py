@@ -15,11 +15,10 @@ from torch import distributed as dist
 from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
-from registry.errors import ConfigError, RunError
+from registry.errors import ConfigError, RunError, format_count
 from registry.runtime import network, progress
 from registry.runtime.device import check_gpu, select_device
 from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
-from registry.wording import format_count
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and
@@ -133,11 +132,8 @@ def init_distributed(launcher: str) -> None:
     if select_device().type == "mps":
         raise ConfigError("--device mps supports one process. Omit the launcher, or use the CPU.")
     if launcher == "slurm" and "MASTER_ADDR" not in os.environ:
-        nodes = subprocess.run(
-            ["scontrol", "show", "hostnames", os.environ["SLURM_NODELIST"]],
-            capture_output=True,
-            text=True,
-        )
+        command = ["scontrol", "show", "hostnames", os.environ["SLURM_NODELIST"]]
+        nodes = subprocess.run(command, capture_output=True, text=True)
         os.environ["MASTER_ADDR"] = nodes.stdout.split()[0]
     if launcher == "mpi" and "MASTER_ADDR" not in os.environ:
         local_size = os.environ.get("OMPI_COMM_WORLD_LOCAL_SIZE")

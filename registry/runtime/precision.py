@@ -17,10 +17,10 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from registry.optional_methods import call_optional, find_method
 from registry.runtime.device import fast_bfloat16
 from registry.runtime.int8 import has_int8_kernels
 from registry.runtime.progress import write_line
+from registry.signatures import call_optional, find_method
 
 AUTO = "auto"
 EXACT = "float32"
@@ -97,11 +97,8 @@ def use_precision(name: str) -> Iterator[None]:
     names = (AUTO, EXACT, *LOWER_PRECISIONS)
     if name not in names:
         raise ValueError(f"there is no precision {name!r}. Give one of {', '.join(names)}.")
-    token = _requested.set(name)
-    try:
+    with _requested.set(name):
         yield
-    finally:
-        _requested.reset(token)
 
 
 def requested_precision() -> str:

@@ -38,11 +38,8 @@ def log_to(file: Path | None) -> Iterator[None]:
 
     With None, they are shown again. Other threads are not affected.
     """
-    token = _log_file.set(file)
-    try:
+    with _log_file.set(file):
         yield
-    finally:
-        _log_file.reset(token)
 
 
 def _write_plain(text: str, file: Path | None) -> None:

@@ -49,9 +49,8 @@ def check_dataset(dataset: Any, name: str) -> None:
             sizes = (len(item["states"]), num_keypoints, np.shape(item["states"])[-1])
             _require_array(name, "sample(...)['states']", item["states"], np.float32, sizes)
             continue
-        image_fields = (
-            ("frames",) if "frames" in item else ("target", "source")
-        )  # clips have "frames"
+        # clips have "frames"
+        image_fields = ("frames",) if "frames" in item else ("target", "source")
         first = np.shape(item["frames"][0] if "frames" in item else item["target"])
         side = side or first[:2]
         image_shape = (*as_pair(side), *(first[2:] if first[2:] in ((), (1,)) else (3,)))
@@ -130,11 +129,8 @@ def check_reader(reader: Any, name: str) -> None:
 
 def check_transform(transform: Any, name: str) -> None:
     """Check that a batch transform keeps shapes and ranges, and depends only on its seeds."""
-    seeds, batch, copies = (
-        torch.arange(BATCH_SIZE) + 7,
-        Example({}, transform).batch(),
-        transform.copies,
-    )
+    seeds, copies = torch.arange(BATCH_SIZE) + 7, transform.copies
+    batch = Example({}, transform).batch()
     original = map_floats(batch, Tensor.clone)
     sub_batch = map_floats(batch, lambda tensor: tensor[1:])
     results = [transform(batch, seeds), transform(batch, seeds), transform(sub_batch, seeds[1:])]

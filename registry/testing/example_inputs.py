@@ -54,9 +54,7 @@ class LinearWarp:
 def find_entry(node: Any, key: str) -> Any:
     """Return the first entry called ``key``, outer ones first; None if not found."""
     if isinstance(node, Mapping):
-        if node.get(key) is not None:
-            return node[key]
-        return next((v for n in node.values() if (v := find_entry(n, key)) is not None), None)
+        return find_entry([*node.values()], key) if node.get(key) is None else node[key]
     if isinstance(node, Sequence) and not isinstance(node, str):
         return next((v for n in node if (v := find_entry(n, key)) is not None), None)
     return None
@@ -222,10 +220,7 @@ class Example:
     def of(self, role: str) -> tuple[Any, ...]:
         """Return the component's inputs: from its ``example`` method, or its role's default."""
         custom = type(self.part).example
-        inputs: tuple[Any, ...] = (
-            custom(self.part, self) if custom is not None else getattr(self, role)()
-        )
-        return inputs
+        return tuple(getattr(self, role)() if custom is None else custom(self.part, self))
 
     def encoders(self) -> tuple[Any, ...]:
         if not self.part.needs_pose:
@@ -286,8 +281,7 @@ class Example:
     def detectors(self) -> tuple[Any, ...]:
         return (self.batch(),)
 
-    def pipelines(self) -> tuple[Any, ...]:
-        return (self.batch(),)
+    pipelines = detectors
 
     def critics(self) -> tuple[Any, ...]:
         image = self.uniform(self.node.get("in_channels", 3), self.height, self.width)

@@ -1,6 +1,5 @@
 """Checks of a pipeline: what its training, its scores and the commands will ask of it."""
 
-import logging
 from dataclasses import fields
 from typing import Any
 
@@ -10,10 +9,8 @@ from registry.composition.pipeline_checks import has_default_infer
 from registry.composition.published import build_as_published
 from registry.contract import Batch, CriticScores, Outputs, has_field
 from registry.field_checks import UNDECLARED
-from registry.optional_methods import find_method
+from registry.signatures import find_method
 from registry.testing.assertions import check_step, map_floats, require, tensors_equal
-
-log = logging.getLogger(__name__)
 
 
 def _filled_fields(outputs: Outputs) -> set[str]:

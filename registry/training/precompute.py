@@ -11,8 +11,8 @@ from registry.data.deferred_images import identify_images
 from registry.data.loader import RunCache, collate, to_batch, training_items
 from registry.field_checks import adds_source_landmarks
 from registry.io import checkpoint
-from registry.optional_methods import call_optional
 from registry.runtime.progress import progress_bar
+from registry.signatures import call_optional
 from registry.training.job import Job
 
 

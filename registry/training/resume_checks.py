@@ -111,9 +111,8 @@ def check_optimizer_state(
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.
     """
-    groups = build_optimizer(
-        pipeline, settings, runner_settings(cfg).get("optim_wrapper")
-    ).param_groups
+    wrapper = runner_settings(cfg).get("optim_wrapper")
+    groups = build_optimizer(pipeline, settings, wrapper).param_groups
     migrate_optimizer(state, getattr(pipeline, "pipeline", pipeline), groups)
     saved_sizes, sizes = (
         [(group.get("name"), len(group["params"])) for group in each]

@@ -97,14 +97,11 @@ def list_stages(stage: Stage, planned: dict[Path, Config] | None = None) -> list
 
 
 def untrained_init_configs(
-    cfg: Config,
-    work_dir: Path,
-    init_root: Path | None = None,
-    planned: Mapping[Path, Config] | None = None,
+    cfg: Config, work_dir: Path, init_root: Path | None, planned: Mapping[Path, Config]
 ) -> Iterator[tuple[str, Path, dict[str, Any]]]:
     """Yield name, folder and config of each init config of a run that is not yet trained."""
     for name, init_cfg in _get_init_configs(cfg).items():
-        folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned or {})
+        folder = _find_init_dir(name, init_cfg, init_root or work_dir.parent, planned)
         last = folder / "last.pth"
         if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
             yield name, folder, dict(init_cfg)

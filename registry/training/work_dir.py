@@ -103,13 +103,8 @@ def remove_results(work_dir: Path, iteration: int | None = None) -> None:
     for panel in work_dir.glob("panels/*.png"):
         if iteration is not None and panel.stem.isdecimal() and int(panel.stem) > iteration:
             panel.unlink()
-    for name in (
-        "metrics.json",
-        "usual.json",
-        "held_out.gif",
-        "training_frames.gif",
-        "keypoints.png",
-    ):
+    pictures = "held_out.gif", "training_frames.gif", "keypoints.png"
+    for name in ("metrics.json", "usual.json", *pictures):
         (work_dir / name).unlink(missing_ok=True)
 
 

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from components.layers.pretrained.backbone import HUB_FILENAME, parse_hub_weights
-from registry.io.downloads import MissingWeightsError, hub_file
+from registry.errors import MissingWeightsError
+from registry.io.downloads import hub_file
 
 RESNET18 = "hf:timm/resnet18.a1_in1k"
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"

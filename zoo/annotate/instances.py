@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 
 from components.data.media.frame import Frame
-from components.data.media.resize import fit_affine, fit_image, to_normalized
+from components.data.media.resize import cut_window, fit_affine, to_normalized
 from components.data.store.reader import FrameStore
 from components.data.tracking.motion.point_tracking import track_or_hold, track_points
 from registry.assignment import match
@@ -108,7 +108,7 @@ def read_window(data: FrameStore, frame: FrameId) -> Array | None:
     if image is None or window == (0, 0, *image.shape[1::-1]):
         return image
     # the set was padded or cropped to squares
-    return fit_image(image, window[2], crop=window, border=cv2.BORDER_REPLICATE)[0]
+    return cut_window(image, window, window[2])
 
 
 def uses_detector(model: Model | None, data: FrameStore) -> bool:

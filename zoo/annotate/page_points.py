@@ -90,8 +90,7 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
         else:
             added.append(pose)
     merged = np.concatenate((merged, np.reshape(added, (-1, *merged.shape[1:]))))
-    result: Array = merged[~np.isnan(merged).all(axis=(1, 2))]
-    return result
+    return merged[~np.isnan(merged).all(axis=(1, 2))]
 
 
 def is_same(first: Array, second: Array) -> Array:

@@ -14,9 +14,9 @@ from components.data.formats.skeleton_file import (
     Skeleton,
     named_edges,
     read_skeleton,
-    write_skeleton,
 )
 from components.data.store.reader import FrameStore, is_prepared
+from registry.io.atomic import write_json
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
@@ -404,7 +404,7 @@ class LabelProject:
 
     def _set_skeleton(self, skeleton: Skeleton) -> None:
         self.skeleton = skeleton  # first, so that it fits the names even if the disk is full
-        write_skeleton(self._skeleton_file, skeleton)
+        write_json(self._skeleton_file, skeleton, indent=None)
 
     def _check_frame(self, clip: int, t: int) -> None:
         if not (0 <= clip < len(self.data.lengths) and 0 <= t < self.data.lengths[clip]):

@@ -13,8 +13,7 @@ from torch import Tensor
 from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.store.reader import FrameStore
 from components.encoders.pretrained import Pretrained
-from registry.errors import format_error
-from registry.io.downloads import MissingWeightsError
+from registry.errors import MissingWeightsError, format_error
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
 from zoo.annotate.feature_matching import VIEWS, View, match_keypoints
@@ -41,9 +40,8 @@ def load_pretrained_features(device: torch.device | str = "cpu") -> FeatureFunct
 
     def features(image: Array) -> Tensor:
         with torch.no_grad():
-            maps: Tensor = encoder(
-                torch.from_numpy(image).to(device).permute(2, 0, 1)[None] / 255
-            ).maps
+            pixels = torch.from_numpy(image).to(device).permute(2, 0, 1)
+            maps: Tensor = encoder(pixels[None] / 255).maps
         return maps[0].cpu()
 
     return features

@@ -66,7 +66,8 @@ def parse_reference(ref: str | os.PathLike[str], revision: str | None = None) ->
     value, separator, inline_revision = ref.partition("@")
     path = os.path.expanduser(ref)
     # repositories are never ambiguous; zoo names have priority over paths
-    if not ref.startswith("hf:") and not is_known(value) and _is_package_or_run(path):
+    may_be_path = not ref.startswith("hf:") and not is_known(value)
+    if may_be_path and (is_run(path) or os.path.isfile(os.path.join(path, "manifest.json"))):
         return _local_reference(path, revision)
     if separator and not inline_revision:
         raise AmbiguousReferenceError(f"'{ref}' has no revision after the @. Add one, or drop it.")
@@ -86,10 +87,6 @@ def parse_reference(ref: str | os.PathLike[str], revision: str | None = None) ->
         return Reference("hub", repo_id, revision)
     _check_entry_name(value, ref)
     return Reference("name", value, revision)
-
-
-def _is_package_or_run(path: str) -> bool:
-    return is_run(path) or os.path.isfile(os.path.join(path, "manifest.json"))
 
 
 def _local_reference(path: str, revision: str | None) -> Reference:

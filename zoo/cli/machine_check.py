@@ -3,8 +3,6 @@
 Each check imports what it needs, so that a broken library fails only the checks that use it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import getpass
 import os

@@ -22,63 +22,82 @@ class _JoinValues(argparse.Action):
         setattr(namespace, self.dest, values if earlier is None else f"{earlier};{values}")
 
 
-FINDER_OPTION: dict[str, Any] = {
-    "metavar": "NAME",
-    "help": "what finds the subject: student, tracked, auto (uses no labels), motion, features, "
-    "sam2, or a plugin's; default: student, or for a model the one that it records, or else auto",
-}
-CROP_OPTION: dict[str, Any] = {
-    "action": argparse.BooleanOptionalAction,
-    "help": "crop to the subjects as `prepare video` does; by default, only for a model that has "
-    "learned from such crops and does not find its subjects itself",
-}
-SUBJECT_OPTION: dict[str, Any] = {
-    "action": _JoinValues,
-    "metavar": "X,Y[@FRAME]",
-    "help": "a pixel of the video on its subject, or a box LEFT,TOP,WIDTH,HEIGHT around it, by "
-    "default in frame 0; or the subject's number, its class such as dog, or all; repeat it for "
-    "further frames or subjects",
-}
-LAUNCHER_OPTION: dict[str, Any] = {
-    "choices": ("none", "pytorch", "slurm", "mpi"),
-    "default": "none",
-    "help": "how the processes of a distributed job were started; torchrun is detected",
-}
-DEVICE_OPTION: dict[str, Any] = {
-    "metavar": "DEVICE",
-    "help": "cpu, cuda, cuda:N or mps; default: cuda if it works, else cpu",
-}
-PRECISION_OPTION: dict[str, Any] = {  # zoo.cli.app applies it
-    "choices": ("auto", "float32", "int8", "bfloat16"),
-    "metavar": "NAME",
-    "help": "of frozen networks; float32 is exact; default: the fastest, int8 or bfloat16",
-}
-BOX_OPTION: dict[str, Any] = {
-    "type": int,
-    "nargs": 4,
-    "metavar": ("LEFT", "TOP", "WIDTH", "HEIGHT"),
-    "help": "work on this part of the image, in pixels, and keep the rest",
-}
-LAYER_OPTION: dict[str, Any] = {
-    "choices": ("render", "mask", "foreground", "background"),
-    "default": "render",
-    "help": "what to write, of a model with layers; default: render",
-}
-CFG_OPTIONS: dict[str, Any] = {
-    "action": "extend",
-    "nargs": "+",
-    "default": [],
-    "metavar": "KEY=VALUE",
-    "help": "override settings of the config, such as train.iterations=1000",
-}
-NAMESPACE_OPTION: dict[str, Any] = {
-    "metavar": "OWNER",
-    "help": "Hub user or organisation with weights for entries; default: KEYPOINT_ZOO_NAMESPACE",
-}
 REF_HELP = (
     "the name of a zoo entry, hf:owner/name[@revision], the folder of a run or package, or a "
     "checkpoint (.pth)"
 )
+# The arguments that several commands take.
+SHARED_ARGUMENTS: dict[str, dict[str, Any]] = {
+    "ref": {"metavar": "REF", "help": REF_HELP},
+    "--finder": {
+        "metavar": "NAME",
+        "help": "what finds the subject: student, tracked, auto (uses no labels), motion, "
+        "features, sam2, or a plugin's; default: student, or for a model the one that it records, "
+        "or else auto",
+    },
+    "--crop": {
+        "action": argparse.BooleanOptionalAction,
+        "help": "crop to the subjects as `prepare video` does; by default, only for a model that "
+        "has learned from such crops and does not find its subjects itself",
+    },
+    "--subject": {
+        "action": _JoinValues,
+        "metavar": "X,Y[@FRAME]",
+        "help": "a pixel of the video on its subject, or a box LEFT,TOP,WIDTH,HEIGHT around it, by "
+        "default in frame 0; or the subject's number, its class such as dog, or all; repeat it for "
+        "further frames or subjects",
+    },
+    "--launcher": {
+        "choices": ("none", "pytorch", "slurm", "mpi"),
+        "default": "none",
+        "help": "how the processes of a distributed job were started; torchrun is detected",
+    },
+    "--device": {
+        "metavar": "DEVICE",
+        "help": "cpu, cuda, cuda:N or mps; default: cuda if it works, else cpu",
+    },
+    "--precision": {  # zoo.cli.app applies it
+        "choices": ("auto", "float32", "int8", "bfloat16"),
+        "metavar": "NAME",
+        "help": "of frozen networks; float32 is exact; default: the fastest, int8 or bfloat16",
+    },
+    "--box": {
+        "type": int,
+        "nargs": 4,
+        "metavar": ("LEFT", "TOP", "WIDTH", "HEIGHT"),
+        "help": "work on this part of the image, in pixels, and keep the rest",
+    },
+    "--layer": {
+        "choices": ("render", "mask", "foreground", "background"),
+        "default": "render",
+        "help": "what to write, of a model with layers; default: render",
+    },
+    "--cfg-options": {
+        "action": "extend",
+        "nargs": "+",
+        "default": [],
+        "metavar": "KEY=VALUE",
+        "help": "override settings of the config, such as train.iterations=1000",
+    },
+    "--namespace": {
+        "metavar": "OWNER",
+        "help": "Hub user or organisation with weights for entries; default: "
+        "KEYPOINT_ZOO_NAMESPACE",
+    },
+    "--install": {"metavar": "NAME", "help": "install it as the weights of this entry"},
+}
+
+
+def add_shared(parser: argparse._ActionsContainer, *names: str, **changes: Any) -> None:
+    """Add some of `SHARED_ARGUMENTS` to a parser or a group, with these settings changed."""
+    for name in names:
+        parser.add_argument(name, **SHARED_ARGUMENTS[name] | changes)
+
+
+def add_out_folder(parser: argparse.ArgumentParser, default: str) -> None:
+    """Add ``--out`` to a command that writes a folder."""
+    text = "output folder (default: %(default)s)"
+    parser.add_argument("--out", metavar="DIR", default=default, help=text)
 
 
 class CommandResult(NamedTuple):

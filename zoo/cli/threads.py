@@ -49,11 +49,11 @@ def configure_threads() -> Iterator[None]:
 
 
 def _choose_variables() -> dict[str, str]:
-    variables = {} if _is_any_set("OMP_WAIT_POLICY", *SHORT_WAITS) else dict(SHORT_WAITS)
+    variables = {} if any(map(os.getenv, ("OMP_WAIT_POLICY", *SHORT_WAITS))) else dict(SHORT_WAITS)
     is_one_of_several = any(
         os.environ.get(name, "") not in ("", "1") for name in LAUNCHER_VARIABLES
     )
-    if is_one_of_several or _is_any_set(*COUNT_VARIABLES):
+    if is_one_of_several or any(map(os.getenv, COUNT_VARIABLES)):
         return variables
     variables[AUTOMATIC_VARIABLE] = str(os.getpid())
     loads = _measure_loads()
@@ -131,7 +131,3 @@ def _measure_loads() -> list[float]:
         # A container may list fewer cores, or number them otherwise.
         percentages = [percentages[core] if core < len(percentages) else 0.0 for core in allowed]
     return [each / 100 for each in percentages]
-
-
-def _is_any_set(*names: str) -> bool:
-    return any(os.environ.get(name) for name in names)

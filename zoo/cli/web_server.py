@@ -87,7 +87,9 @@ def create_server(page: Path, handler: Callable[[str, Any], Any], port: int = 0)
         def do_GET(self) -> None:
             if self.path == "/":
                 self.server.remove_launch_file()
-                self._send("text/html; charset=utf-8", _read_page(page))
+                html = page.read_bytes()
+                html = INCLUDE.sub(lambda m: (page.parent / m[1].decode()).read_bytes(), html)
+                self._send("text/html; charset=utf-8", html)
             else:
                 self._dispatch(None)
 
@@ -135,12 +137,6 @@ def create_server(page: Path, handler: Callable[[str, Any], Any], port: int = 0)
             pass
 
     return PageServer(port, Handler)
-
-
-def _read_page(page: Path) -> bytes:
-    return INCLUDE.sub(
-        lambda name: (page.parent / name[1].decode()).read_bytes(), page.read_bytes()
-    )
 
 
 def run_server(server: PageServer, *, browser: bool) -> None:

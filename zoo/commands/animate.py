@@ -22,25 +22,13 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import (
-    BOX_OPTION,
-    CROP_OPTION,
-    DEVICE_OPTION,
-    FINDER_OPTION,
-    LAYER_OPTION,
-    PRECISION_OPTION,
-    REF_HELP,
-    SUBJECT_OPTION,
-    CommandResult,
-    UsageError,
-    notice,
-)
+from zoo.cli.output import SHARED_ARGUMENTS, CommandResult, UsageError, add_shared, notice
 from zoo.errors import OK, PARTIAL
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path, help="the image to animate")
     parser.add_argument(
         "driving", metavar="DRIVING_VIDEO", type=Path, help="video, GIF or folder of images"
@@ -65,26 +53,21 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--batch-size", type=int, default=8, metavar="N", help="frames per forward pass"
     )
-    parser.add_argument("--crop", **CROP_OPTION)
-    parser.add_argument("--finder", **FINDER_OPTION)
-    parser.add_argument("--subject", **SUBJECT_OPTION)
-    parser.add_argument("--box", **BOX_OPTION)
-    driving_box: dict[str, Any] = BOX_OPTION | {"help": "follow the face in this part of the video"}
-    parser.add_argument("--driving-box", **driving_box)
+    add_shared(parser, "--crop", "--finder", "--subject", "--box")
+    driving_box: dict[str, Any] = {"help": "follow the face in this part of the video"}
+    parser.add_argument("--driving-box", **SHARED_ARGUMENTS["--box"] | driving_box)
     parser.add_argument(
         "--face-model", metavar="REF", help="crop both faces with this portrait model's face finder"
     )
-    parser.add_argument("--layer", **LAYER_OPTION)
-    parser.add_argument("--device", **DEVICE_OPTION)
-    parser.add_argument("--precision", **PRECISION_OPTION)
+    add_shared(parser, "--layer", "--device", "--precision")
 
 
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from components.data.media.files import VIDEO_SUFFIXES, is_image
+    from registry.errors import format_count
     from registry.runtime.device import use_device
-    from registry.wording import format_count
     from zoo.rendering.animate import animate
 
     source, driving = Path(options["source"]), Path(options["driving"])

@@ -32,8 +32,6 @@ arenas under one camera, and zones in them. It saves them to that file, for
 No image or label leaves this machine. Press Ctrl-C when you have finished.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os
@@ -44,8 +42,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from registry.config.options import format_option
+from registry.errors import format_count
 from registry.limits import MAX_PROPOSED_FRAMES, refuse_above
-from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, notice, refuse_options
+from registry.runtime import shell
+from zoo.cli.output import CommandResult, UsageError, add_shared, notice, refuse_options
 
 if TYPE_CHECKING:
     from zoo.results.result_files import ResultFiles
@@ -92,7 +93,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--no-browser", action="store_true", help="only print the address of the page"
     )
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--device")
 
 
 def run(
@@ -123,7 +124,6 @@ def run(
         return _correct(data, video, frames, serve)
     refuse_options(f"'{data}' is not a result of `keypoint-zoo predict`", video=video)
     from registry.runtime.device import use_device
-    from registry.wording import format_count
     from zoo.annotate.serving import PAGE
     from zoo.annotate.session import AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
@@ -196,7 +196,6 @@ def _describe_unfinished(count: int) -> str:
 
 def _fit_command(data: str, model: str | None) -> str:
     """Return the command that trains on a set, continuing from ``model`` if ``fit`` made that."""
-    from registry.runtime import shell
     from zoo.fewshot.fit import LOG_FILE
 
     # fit refuses a folder whose model has learned from other labels
@@ -206,7 +205,6 @@ def _fit_command(data: str, model: str | None) -> str:
 
 
 def _draw_regions(recording: str, file: str, serve: Serve) -> CommandResult:
-    from registry.runtime import shell
     from zoo.annotate.regions import PAGE, RegionSession
 
     with closing(RegionSession(recording, file)) as session:
@@ -223,7 +221,6 @@ def _draw_regions(recording: str, file: str, serve: Serve) -> CommandResult:
 
 
 def _correct(path: str, video: str | None, frames: int | None, serve: Serve) -> CommandResult:
-    from registry.wording import format_count
     from zoo.annotate.result_session import NUM_DOUBTFUL_FRAMES, ResultSession
     from zoo.annotate.serving import PAGE
 
@@ -250,9 +247,6 @@ def _correct(path: str, video: str | None, frames: int | None, serve: Serve) -> 
 
 def _prepare_command(results: ResultFiles) -> str | None:
     """Return the command that makes a new set with the corrected frames as its only labels."""
-    from registry.config.options import format_option
-    from registry.runtime import shell
-
     frames = (frame.poses.values() for frame in results.corrections.values())
     counts = [
         sum(any(map(pose.decided.get, results.tracks.names)) for pose in poses) for poses in frames

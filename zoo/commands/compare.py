@@ -15,15 +15,7 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
-    LAUNCHER_OPTION,
-    PRECISION_OPTION,
-    CommandResult,
-    notice,
-    terminal_width,
-)
+from zoo.cli.output import CommandResult, add_out_folder, add_shared, notice, terminal_width
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -49,16 +41,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="DATA",
         help="a prepared set, video, folder or config with the data of all runs",
     )
-    parser.add_argument("--cfg-options", **CFG_OPTIONS)
-    parser.add_argument(
-        "--out",
-        metavar="DIR",
-        default="work_dirs/compare",
-        help="output folder (default: %(default)s)",
-    )
-    parser.add_argument("--launcher", **LAUNCHER_OPTION)
-    parser.add_argument("--device", **DEVICE_OPTION)
-    parser.add_argument("--precision", **PRECISION_OPTION)
+    add_shared(parser, "--cfg-options")
+    add_out_folder(parser, "work_dirs/compare")
+    add_shared(parser, "--launcher", "--device", "--precision")
 
 
 def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:

@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import CommandResult, UsageError
+from zoo.cli.output import CommandResult, UsageError, add_shared
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -19,8 +19,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "the official checkpoint: a path, a URL or hf:OWNER/REPO/FILE"
     parser.add_argument("file", metavar="FILE", help=text)
     parser.add_argument("--out", metavar="DIR", help="the package to write")
-    text = "install it as the weights of this entry"
-    parser.add_argument("--install", metavar="NAME", help=text)
+    add_shared(parser, "--install")
     parser.add_argument("--config", help="config file or zoo entry of the same model")
     parser.add_argument("--license", help="licence of the weights: apache-2.0, other ...")
     parser.add_argument("--license-text", metavar="FILE", help="the text of the licence")

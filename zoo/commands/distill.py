@@ -27,14 +27,7 @@ import os
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
-    PRECISION_OPTION,
-    SUBJECT_OPTION,
-    CommandResult,
-    notice,
-)
+from zoo.cli.output import CommandResult, add_out_folder, add_shared, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -43,16 +36,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "data", metavar="DATA", help="folder of images, video, or dataset made by `prepare`"
     )
-    parser.add_argument(
-        "--out",
-        metavar="DIR",
-        default="work_dirs/distilled",
-        help="output folder (default: %(default)s)",
-    )
-    parser.add_argument("--subject", **SUBJECT_OPTION)
-    parser.add_argument("--cfg-options", **CFG_OPTIONS)
-    parser.add_argument("--device", **DEVICE_OPTION)
-    parser.add_argument("--precision", **PRECISION_OPTION)
+    add_out_folder(parser, "work_dirs/distilled")
+    add_shared(parser, "--subject", "--cfg-options", "--device", "--precision")
 
 
 def run(cfg_options: Sequence[str], **arguments: Any) -> CommandResult:

@@ -9,7 +9,7 @@ no token, and no user name in its paths.
 import argparse
 from dataclasses import asdict
 
-from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, format_table, notice
+from zoo.cli.output import CommandResult, UsageError, add_shared, format_table, notice
 from zoo.errors import FAILED, OK
 
 
@@ -18,7 +18,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "also search this folder for temporary files of killed commands"
     parser.add_argument("folder", metavar="DIR", nargs="?", help=text)
     parser.add_argument("--fix", action="store_true", help="remove the leftover files")
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--device")
 
 
 def run(folder: str | None, fix: bool, device: str | None = None) -> CommandResult:

@@ -17,14 +17,10 @@ from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import (
-    BOX_OPTION,
-    CROP_OPTION,
-    DEVICE_OPTION,
-    LAYER_OPTION,
-    REF_HELP,
-    SUBJECT_OPTION,
+    SHARED_ARGUMENTS,
     CommandResult,
     UsageError,
+    add_shared,
     notice,
     refuse_options,
 )
@@ -32,7 +28,7 @@ from zoo.cli.output import (
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument("inputs", nargs="+", metavar="INPUT", help="image, folder or video")
     parser.add_argument(
         "--move",
@@ -45,14 +41,12 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
-    parser.add_argument("--box", **BOX_OPTION)
-    parser.add_argument("--crop", **CROP_OPTION)
-    parser.add_argument("--subject", **SUBJECT_OPTION)
-    layer_option = dict(LAYER_OPTION)
-    layer_option["choices"] += ("subject", "all")  # only a picture can be transparent
-    layer_option["help"] = "what to write, of a model with layers: %(choices)s; default: render"
-    parser.add_argument("--layer", metavar="LAYER", **layer_option)
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--box", "--crop", "--subject")
+    layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject", "all")
+    text = "what to write, of a model with layers: %(choices)s; default: render"
+    # only a picture can be transparent
+    add_shared(parser, "--layer", metavar="LAYER", choices=layers, help=text)
+    add_shared(parser, "--device")
 
 
 def run(
@@ -63,10 +57,8 @@ def run(
     port: int,
     no_browser: bool,
     device: str | None = None,
-    box: Sequence[int] | None = None,
     layer: str = "render",
-    crop: bool | None = None,
-    subject: str | None = None,
+    **framing: Any,
 ) -> CommandResult:
     """Run the command."""
     number = r"-?\d+(?:\.\d+)?"
@@ -91,7 +83,7 @@ def run(
 
     if out is None:
         with use_device(device):
-            editor = Editor(ref, inputs, box, crop=crop, subject=subject)
+            editor = Editor(ref, inputs, **framing)
         if len(editor.frames) == MAX_EDITED_FRAMES:
             notice(f"the page shows only the first {MAX_EDITED_FRAMES} frames.")
         server = create_server(PAGE, EditPage(editor).handle_request, port)
@@ -101,7 +93,7 @@ def run(
         int(m[1]) if m[1].isdecimal() else m[1]: (float(m[2]), float(m[3])) for m in matches if m
     }
     with claim_file(Path(out), PICTURE, inputs=inputs), use_device(device):
-        editor = Editor(ref, inputs, box, crop=crop, subject=subject)
+        editor = Editor(ref, inputs, **framing)
         landmarks = write_edit(editor, inputs[0], moves, out, layer)
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
     if editor.model.keypoints["semantics"] == "annotated":

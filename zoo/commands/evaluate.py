@@ -29,12 +29,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
-    LAUNCHER_OPTION,
     REF_HELP,
     CommandResult,
     UsageError,
+    add_shared,
     format_table,
     notice,
     refuse_options,
@@ -101,7 +99,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="finds named points for --clip; default: named-person-v2; for faces: flow-portraits",
     )
     parser.add_argument("--table", metavar="PAPER:N", help="also print this table of a paper")
-    parser.add_argument("--cfg-options", **CFG_OPTIONS)
+    add_shared(parser, "--cfg-options")
     parser.add_argument(
         "--json",
         nargs="?",
@@ -109,33 +107,22 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="print one JSON document, or write it to FILE",
     )
-    parser.add_argument("--launcher", **LAUNCHER_OPTION)
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--launcher", "--device")
 
 
 def run(
     ref: str | None,
+    model: str | None,
     checkpoint: str | None,
-    data: str | None,
-    without_labels: bool,
-    protocol: Sequence[str],
-    landmark_cache: str | None,
-    predictions: str | None,
     table: str | None,
     cfg_options: Sequence[str],
-    launcher: str,
-    device: str | None = None,
-    labels: str | None = None,
-    sigmas: Sequence[float] | None = None,
-    model: str | None = None,
-    clip: str | None = None,
-    picture: str | None = None,
-    judge: str | None = None,
+    **arguments: Any,
 ) -> CommandResult:
     """Run the command."""
     if model and checkpoint:
         raise UsageError(f"there are two models, '{model}' and '{checkpoint}'. Give one.")
     checkpoint = checkpoint or model
+    labels, sigmas, predictions = (arguments[key] for key in ("labels", "sigmas", "predictions"))
     if (labels is not None and (ref is None or table)) or (sigmas and ref is None):
         raise UsageError(
             "--labels takes a file of predicted keypoints, with --sigmas and --json alone: "
@@ -144,42 +131,15 @@ def run(
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
-        refuse_options(
-            "without a model, --table only prints a paper's scores",
-            model=checkpoint,
-            data=data,
-            without_labels=without_labels,
-            protocol=protocol,
-            landmark_cache=landmark_cache,
-            predictions=predictions,
-            cfg_options=cfg_options,
-            device=device,
-            clip=clip,
-            picture=picture,
-            judge=judge,
-        )
+        given = {"model": checkpoint, **arguments, "cfg_options": cfg_options, "launcher": None}
+        refuse_options("without a model, --table only prints a paper's scores", **given)
         return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
     from registry.config.options import parse_options
     from zoo.evaluation.scores import evaluate
 
-    scores = evaluate(
-        checkpoint or ref,
-        data,
-        config=ref if checkpoint else None,
-        options=parse_options(cfg_options),
-        without_labels=without_labels,
-        protocol=protocol,
-        landmark_cache=landmark_cache,
-        labels=labels,
-        sigmas=sigmas,
-        predictions=predictions,
-        device=device,
-        launcher=launcher,
-        clip=clip,
-        picture=picture,
-        judge=judge,
-    )
+    config, options = ref if checkpoint else None, parse_options(cfg_options)
+    scores = evaluate(checkpoint or ref, config=config, options=options, **arguments)
     if not scores and predictions:
         text = (
             f"{predictions} has a folder for each test item. From the images in its 'seen', "

@@ -8,12 +8,12 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import REF_HELP, CommandResult
+from zoo.cli.output import CommandResult, add_shared
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument(
         "--format", required=True, choices=("onnx", "torch_export"), help="file format"
     )

@@ -26,22 +26,13 @@ one in a copy of such a file (--config). Options never change the recipe: choose
 the ensemble with --config named_ensemble_v2 to give it its own options.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
-    PRECISION_OPTION,
-    CommandResult,
-    format_table,
-    notice,
-)
+from zoo.cli.output import CommandResult, add_out_folder, add_shared, format_table, notice
 
 if TYPE_CHECKING:
     from zoo.fewshot.evaluation.report import FitResult
@@ -63,12 +54,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="REF",
         help="continue from a model of `fit`, also if keypoints were added, renamed or removed",
     )
-    parser.add_argument(
-        "--out",
-        metavar="DIR",
-        default="work_dirs/named",
-        help="output folder (default: %(default)s)",
-    )
+    add_out_folder(parser, "work_dirs/named")
     parser.add_argument(
         "--minutes",
         type=float,
@@ -84,9 +70,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="the recipe, which names every part and its training (default: named_student "
         "or named_ensemble_v2, by the data)",
     )
-    parser.add_argument("--cfg-options", **CFG_OPTIONS)
-    parser.add_argument("--device", **DEVICE_OPTION)
-    parser.add_argument("--precision", **PRECISION_OPTION)
+    add_shared(parser, "--cfg-options", "--device", "--precision")
 
 
 def run(

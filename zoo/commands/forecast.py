@@ -9,12 +9,12 @@ size; only they take --box.
 import argparse
 from typing import Any
 
-from zoo.cli.output import BOX_OPTION, DEVICE_OPTION, REF_HELP, CommandResult, notice
+from zoo.cli.output import CommandResult, add_shared, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument("clip", metavar="CLIP", help="video, GIF or folder of images")
     parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
@@ -26,16 +26,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="VALUE",
         help="a class such as an action, or numbers, if the model takes one",
     )
-    parser.add_argument("--box", **BOX_OPTION)
+    add_shared(parser, "--box")
     parser.add_argument("--no-border", dest="border", action="store_false", help="draw no borders")
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--device")
 
 
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from registry.errors import format_count
     from registry.runtime.device import use_device
-    from registry.wording import format_count
     from zoo.rendering.forecast import forecast
 
     with use_device(device):

@@ -1,7 +1,5 @@
 """Describe an entry: size, results, licence, location."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -13,14 +11,7 @@ from zoo.catalog.former import describe_former, was_bundled
 from zoo.catalog.index import is_known
 from zoo.catalog.index_file import describe_runs
 from zoo.catalog.overview import convert_command, pull_command
-from zoo.cli.output import (
-    NAMESPACE_OPTION,
-    REF_HELP,
-    CommandResult,
-    format_score,
-    format_size,
-    format_table,
-)
+from zoo.cli.output import CommandResult, add_shared, format_score, format_size, format_table
 from zoo.formatting import format_number, to_json
 from zoo.models.publishing.model_card.description import RESULT_ORIGINS, get_backbone_license
 from zoo.package.schema import describe_input, get_references
@@ -31,8 +22,7 @@ if TYPE_CHECKING:
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
-    parser.add_argument("--namespace", **NAMESPACE_OPTION)
+    add_shared(parser, "ref", "--namespace")
 
 
 def run(ref: str, namespace: str | None = None) -> CommandResult:
@@ -53,7 +43,11 @@ def run(ref: str, namespace: str | None = None) -> CommandResult:
             _score_rows([row for row in results if row["origin"] == origin]), indent=2
         )
         if origin == "reported-by-paper":
-            rows += format_table(_paper_rows(details.entry.paper_results), indent=2)
+            reported = [
+                [row["metric"], format_score(row), row["dataset"], row["setting"], row["source"]]
+                for row in details.entry.paper_results
+            ]
+            rows += format_table(reported, indent=2)
         if rows:
             lines += ["", f"{title}:", *(f"  {line}" for line in rows)]
     entry = details.entry
@@ -178,10 +172,3 @@ def _describe_score(entry: Entry, score: Mapping[str, Any]) -> tuple[str, str, s
         remarks.append(f"tuned on the test data: {score['tuned_on_test']}")
     label = ", ".join(filter(None, (score.get("model", entry.name), score.get("setting"))))
     return label, format_number(score["value"]), "; ".join(remarks)
-
-
-def _paper_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
-    trailing_keys = ("dataset", "setting", "source")
-    return [
-        [row["metric"], format_score(row), *(row[key] for key in trailing_keys)] for row in results
-    ]

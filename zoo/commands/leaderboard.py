@@ -9,19 +9,14 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.cli.output import REF_HELP, CommandResult, format_table, notice
+from zoo.cli.output import REF_HELP, CommandResult, add_out_folder, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument("data", metavar="DATA", help="a config (a file or a name)")
     parser.add_argument("refs", nargs="+", metavar="REF", help=REF_HELP)
-    parser.add_argument(
-        "--out",
-        metavar="DIR",
-        default="work_dirs/leaderboard",
-        help="output folder (default: %(default)s)",
-    )
+    add_out_folder(parser, "work_dirs/leaderboard")
 
 
 def run(data: str, refs: Sequence[str], out: str) -> CommandResult:

@@ -16,7 +16,8 @@ from zoo.catalog import overview
 from zoo.catalog.entry import BUILTIN_PROVIDER, KINDS, Entry, Method
 from zoo.catalog.index import all_methods
 from zoo.catalog.subjects import SYNONYMS
-from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_table, notice
+from zoo.cli.output import CommandResult, add_shared, format_table, notice
+from zoo.models.listing import list_entries
 
 WIDTH = 100
 INDENT = "  "
@@ -42,13 +43,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--subject", action="append", help=text)
     text = "only entries that have weights"
     parser.add_argument("--pretrained", action="store_true", default=None, help=text)
-    parser.add_argument("--namespace", **NAMESPACE_OPTION)
+    add_shared(parser, "--namespace")
 
 
 def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> CommandResult:
     """Run the command."""
-    from zoo.models.listing import list_entries
-
     entries = list_entries(pattern or "*", exclude=exclude or (), **filters)
     for name in all_methods().keys() & set(pattern):
         notice(f"{name} is a method: keypoint-zoo list --method {name}")
@@ -64,21 +63,14 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     given = {key for key, value in filters.items() if value is not None} - {"namespace"}
     if pattern or exclude or given - {"method"}:
         return CommandResult(entries, _format_entries(entries))
-    methods = _group_by_method(entries)
+    groups = {m: [e for e in entries if e.method == name] for name, m in all_methods().items()}
+    methods = {method: members for method, members in groups.items() if members}
     if given:
         lines = [line for pair in methods.items() for line in ("", *_format_method(*pair))]
         return CommandResult(entries, lines[1:])
     method_names = _wrap(f"Methods: {', '.join(method.name for method in methods)}.")
     lines = [*_format_models(entries), *_format_configs(), *method_names, HINT]
     return CommandResult(entries, lines)
-
-
-def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
-    groups = {
-        method: [entry for entry in entries if entry.method == name]
-        for name, method in all_methods().items()
-    }
-    return {method: members for method, members in groups.items() if members}
 
 
 def _format_configs() -> Iterator[str]:

@@ -29,17 +29,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import (
-    CROP_OPTION,
-    DEVICE_OPTION,
-    FINDER_OPTION,
-    LAUNCHER_OPTION,
-    PRECISION_OPTION,
-    REF_HELP,
-    SUBJECT_OPTION,
-    CommandResult,
-    notice,
-)
+from zoo.cli.output import REF_HELP, CommandResult, add_shared, notice
 from zoo.errors import OK, PARTIAL, AmbiguousReferenceError, UnknownEntryError
 from zoo.formatting import to_json
 
@@ -51,9 +41,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "inputs", nargs="+", metavar="INPUT", help="image, folder, video, or prepared set"
     )
     parser.add_argument("--out", required=True, metavar="DIR", help="folder for the results")
-    parser.add_argument("--crop", **CROP_OPTION)
-    parser.add_argument("--finder", **FINDER_OPTION)
-    parser.add_argument("--subject", **SUBJECT_OPTION)
+    add_shared(parser, "--crop", "--finder", "--subject")
     parser.add_argument(
         "--individuals",
         type=int,
@@ -140,9 +128,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--batch-size", type=int, default=16, metavar="N", help="frames per forward pass"
     )
-    parser.add_argument("--launcher", **LAUNCHER_OPTION)
-    parser.add_argument("--device", **DEVICE_OPTION)
-    parser.add_argument("--precision", **PRECISION_OPTION)
+    add_shared(parser, "--launcher", "--device", "--precision")
 
 
 def _parse_frames(text: str) -> slice:
@@ -156,11 +142,11 @@ def _parse_frames(text: str) -> slice:
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from registry.errors import format_count, list_some
     from registry.findings import collect_findings
     from registry.runtime import shell
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
-    from registry.wording import format_count
     from zoo.inference.predict import predict_to_files
 
     results, left_out = [], dict[str, Exception]()
@@ -192,8 +178,7 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     for networks in dict.fromkeys(each.networks for each in results if each.precision != EXACT):
         notice(*describe_precisions(networks))
     if overlays := [path for result in results for path in result.drawn]:
-        more = f" and {len(overlays) - 1} more" if len(overlays) > 1 else ""
-        notice(f"look at the points: {overlays[0]}{more}")
+        notice(f"look at the points: {list_some(overlays, 1)}")
     if results:
         most_doubtful = max(results, key=lambda result: result.doubtful).table
         notice(f"to correct them: keypoint-zoo annotate {shell.quote(str(most_doubtful))}")

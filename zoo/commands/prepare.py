@@ -25,24 +25,19 @@ a dataset holds, and what is missing, with `keypoint-zoo check-data`. `flow`
 precomputes the optical flow of the frame pairs in a config's data.train.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
-    FINDER_OPTION,
-    LAUNCHER_OPTION,
-    SUBJECT_OPTION,
+    SHARED_ARGUMENTS,
     CommandResult,
     UsageError,
+    add_shared,
     format_table,
     notice,
     refuse_options,
@@ -84,8 +79,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="the videos, files or folders to read; for flow: CONFIG",
     )
     parser.add_argument("--out", metavar="DIR", help="output folder; default: data/NAME")
-    device = parser.add_argument("--device", **DEVICE_OPTION)
-    device.help = f"for the networks of video and flow: {device.help}"
+    text = f"for the networks of video and flow: {SHARED_ARGUMENTS['--device']['help']}"
+    add_shared(parser, "--device", help=text)
     datasets = parser.add_argument_group("datasets and videos")
     datasets.add_argument(
         "--raw", action="extend", nargs="+", metavar="PATH", help="another way to give PATH"
@@ -112,12 +107,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     datasets.add_argument(
         "--regions", metavar="FILE", help="for video: the regions that `annotate --regions` draws"
     )
-    datasets.add_argument("--finder", **FINDER_OPTION)
-    datasets.add_argument("--subject", **SUBJECT_OPTION)
+    add_shared(datasets, "--finder", "--subject")
     datasets.add_argument(
         "--masks", metavar="DIR", help="for video: your own masks, as a PNG file for each frame"
     )
-    datasets.add_argument("--launcher", **LAUNCHER_OPTION).default = None
+    add_shared(datasets, "--launcher", default=None)
     flow = parser.add_argument_group("flow")
     flow.add_argument(
         "--estimator",
@@ -127,7 +121,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
     flow.add_argument("--data", metavar="FILE", help="use the data of this config")
-    flow.add_argument("--cfg-options", **CFG_OPTIONS).default = None
+    add_shared(flow, "--cfg-options", default=None)
 
 
 def _refuse_path(name: str) -> str:
@@ -191,7 +185,7 @@ def _prepare_flow(
     from components.data.tracking.motion.precompute_flow import prepare_flow
     from registry.config.loader import load_config
     from registry.config.options import parse_options
-    from registry.wording import format_count
+    from registry.errors import format_count
 
     if len(paths) != 1:
         raise UsageError("prepare flow takes one config, such as fomm_vox_flow.")
@@ -287,7 +281,8 @@ def _list_datasets(name: str | None) -> CommandResult:
             configs = find_configs_with(f"data/{dataset}")
             rows.append({"name": dataset, **vars(about), "configs": configs})
     if name is None:
-        lines = format_table([("NAME", "DATA", "SIZE", "CONFIGS"), *map(_format_row, rows)])
+        cells = [(r["name"], r["title"], r["size"] or "-", str(len(r["configs"]))) for r in rows]
+        lines = format_table([("NAME", "DATA", "SIZE", "CONFIGS"), *cells])
         return CommandResult({"sets": rows}, [*lines, "", "More: keypoint-zoo prepare --list NAME"])
     [row] = rows
     facts = {
@@ -312,7 +307,3 @@ def _dataset_names() -> list[str]:
     from zoo.catalog.config_search import NATIVE_DATASETS
 
     return sorted([*NATIVE_DATASETS, *(name.partition("/")[2] for name in READERS.names())])
-
-
-def _format_row(row: Mapping[str, Any]) -> tuple[str, ...]:
-    return row["name"], row["title"], row["size"] or "-", str(len(row["configs"]))

@@ -16,14 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import (
-    DEVICE_OPTION,
-    CommandResult,
-    UsageError,
-    format_size,
-    format_table,
-    notice,
-)
+from zoo.cli.output import CommandResult, UsageError, add_shared, format_size, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -37,8 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--license-text", metavar="FILE", type=Path, help="the text of the licence")
     parser.add_argument("--name", help="name of the model; default: that of the repository")
     parser.add_argument("--out", metavar="DIR", help="the package; default: WORK_DIR/package")
-    text = "install it as the weights of this entry"
-    parser.add_argument("--install", metavar="NAME", help=text)
+    add_shared(parser, "--install")
     parser.add_argument("--best", action="store_true", help="use best.pth instead of last.pth")
     parser.add_argument("--half", action="store_true", help="store the weights as float16")
     text = "copy a frozen backbone into the package, so that loading downloads nothing"
@@ -53,7 +45,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--dry-run", action="store_true", help="write the package, but send nothing"
     )
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--device")
 
 
 def run(

@@ -16,29 +16,21 @@ from typing import Any
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
 from zoo.catalog.overview import pull_command
-from zoo.cli.output import (
-    NAMESPACE_OPTION,
-    REF_HELP,
-    CommandResult,
-    format_size,
-    format_table,
-    refuse_options,
-)
+from zoo.cli.output import CommandResult, add_shared, format_size, format_table, refuse_options
 from zoo.errors import NoWeightsError
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument("--revision", help="branch, tag or commit")
     parser.add_argument("--dest", metavar="DIR", help="also copy the package to this folder")
     parser.add_argument("--force", action="store_true", help="fetch again even if cached")
     text = "use the cache only"
     parser.add_argument("--offline", action="store_true", default=None, help=text)
-    parser.add_argument("--namespace", **NAMESPACE_OPTION)
+    add_shared(parser, "--namespace")
     group = parser.add_mutually_exclusive_group()
-    text = "install it as the weights of this entry"
-    group.add_argument("--install", metavar="NAME", help=text)
+    add_shared(group, "--install")
     text = "remove the weights installed under the name REF"
     group.add_argument("--uninstall", action="store_true", help=text)
 

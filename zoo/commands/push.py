@@ -13,6 +13,8 @@ from typing import Any
 
 from zoo.cli.output import CommandResult, UsageError, format_size, format_table, notice
 from zoo.errors import FAILED, OK
+from zoo.models.installed import hub_namespace
+from zoo.models.listing import list_entries
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -63,8 +65,6 @@ def _push_all(
     owner: str, dry_run: bool, branch: str | None, create_pr: bool, **options: Any
 ) -> CommandResult:
     from zoo.hub.upload import push_entries
-    from zoo.models.installed import hub_namespace
-    from zoo.models.listing import list_entries
 
     if branch is not None or create_pr:
         raise UsageError("--all publishes to main, where names load. Leave out --branch and --pr.")

@@ -6,16 +6,16 @@ that do as well as the model.
 
 import argparse
 
-from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice
+from zoo.cli.output import CommandResult, add_shared, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument(
         "--out", metavar="FILE", help="the HTML file; default: report.html in the run's folder"
     )
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--device")
 
 
 def run(ref: str, out: str | None, device: str | None = None) -> CommandResult:

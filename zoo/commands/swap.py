@@ -7,49 +7,30 @@ image at its size; only they take --box.
 """
 
 import argparse
-from collections.abc import Sequence
+from typing import Any
 
-from zoo.cli.output import (
-    BOX_OPTION,
-    CROP_OPTION,
-    DEVICE_OPTION,
-    REF_HELP,
-    SUBJECT_OPTION,
-    CommandResult,
-    notice,
-)
+from zoo.cli.output import CommandResult, add_shared, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument(
         "images", nargs="+", metavar="IMAGE", help="each is drawn in the pose of every other"
     )
     parser.add_argument("--out", required=True, metavar="FILE", help="the grid, .png")
-    parser.add_argument("--box", **BOX_OPTION)
-    parser.add_argument("--crop", **CROP_OPTION)
-    parser.add_argument("--subject", **SUBJECT_OPTION)
-    parser.add_argument("--device", **DEVICE_OPTION)
+    add_shared(parser, "--box", "--crop", "--subject", "--device")
 
 
-def run(
-    ref: str,
-    images: Sequence[str],
-    out: str,
-    device: str | None = None,
-    box: Sequence[int] | None = None,
-    crop: bool | None = None,
-    subject: str | None = None,
-) -> CommandResult:
+def run(out: str, device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from registry.errors import format_count
     from registry.runtime.device import use_device
-    from registry.wording import format_count
     from zoo.rendering.swap import swap
 
     with use_device(device):
-        count = swap(ref, images, out, box=box, crop=crop, subject=subject)
+        count = swap(out=out, **options)
     return CommandResult(
         {"out": out, "pictures": count},
         [f"{out}: {format_count(count, 'image')} in {format_count(count, 'pose')}"],

@@ -23,14 +23,7 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE_OPTION,
-    LAUNCHER_OPTION,
-    PRECISION_OPTION,
-    CommandResult,
-    notice,
-)
+from zoo.cli.output import CommandResult, add_shared, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -64,10 +57,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="accept the terms of Simplified Human3.6M, and fetch it if the config lacks it",
     )
     parser.add_argument("--amp", action="store_true", help="autocast to bfloat16")
-    parser.add_argument("--launcher", **LAUNCHER_OPTION)
-    parser.add_argument("--cfg-options", **CFG_OPTIONS)
-    parser.add_argument("--device", **DEVICE_OPTION)
-    parser.add_argument("--precision", **PRECISION_OPTION)
+    add_shared(parser, "--launcher", "--cfg-options", "--device", "--precision")
 
 
 def run(

@@ -2,13 +2,13 @@
 
 import argparse
 
-from zoo.cli.output import REF_HELP, CommandResult
+from zoo.cli.output import CommandResult, add_shared
 from zoo.errors import FAILED, OK
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF_HELP)
+    add_shared(parser, "ref")
     parser.add_argument(
         "--deep", action="store_true", help="also compare the model's outputs with the stored ones"
     )

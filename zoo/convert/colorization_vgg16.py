@@ -33,12 +33,11 @@ def load(path: str | Path) -> State:
         raise ConfigError(f"reading {path} needs h5py: pip install h5py.") from error
     try:
         with h5py.File(path, "r") as file:
-            state = _read_convolutions(file["data"])
+            return _read_convolutions(file["data"])
     except (OSError, KeyError, ValueError, TypeError, AttributeError) as error:
         raise ConfigError(
             f"{path} is not the release's vgg16.caffemodel.h5: {error}. Download it again."
         ) from error
-    return state
 
 
 def _read_convolutions(data: Any) -> State:

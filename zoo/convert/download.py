@@ -24,10 +24,10 @@ from urllib.parse import parse_qs, unquote, urlsplit
 from urllib.request import Request, urlopen
 from zipfile import BadZipFile, ZipFile
 
-from registry.errors import ConfigError
+from registry.errors import ConfigError, MissingWeightsError
 from registry.io import downloads
 from registry.io.atomic import translate_disk_errors
-from registry.io.downloads import MissingWeightsError, hub_file
+from registry.io.downloads import hub_file
 from registry.io.folders import sha256
 from registry.runtime.progress import progress_bar, write_line
 from zoo.errors import DownloadError
@@ -128,14 +128,12 @@ def _fetch(url: str, file: Path, max_bytes: int) -> None:
     version_file = file.with_name(f"{file.name}.version")
     start = partial.stat().st_size if partial.exists() and version_file.exists() else 0
     response = _open(url, start)
-    if response.status == HTTPStatus.PARTIAL_CONTENT:
-        is_rest = response.headers.get("Content-Range", "").startswith(f"bytes {start}-")
-        if not (start and is_rest and _get_version(response) == version_file.read_bytes()):
-            response.close()
-            response = _open(url)
-            start = 0
-    else:
+    is_rest = response.headers.get("Content-Range", "").startswith(f"bytes {start}-")
+    if response.status != HTTPStatus.PARTIAL_CONTENT:
         start = 0
+    elif not (start and is_rest and _get_version(response) == version_file.read_bytes()):
+        response.close()
+        response, start = _open(url), 0
     with response:
         if not start:
             partial.unlink(missing_ok=True)

@@ -20,8 +20,7 @@ from components.data.media.recording import Recording
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore, is_prepared
-from components.ops.flips import flip_order
-from components.rendering.methods import finds_subject
+from components.rendering.animation import finds_subject
 from components.visualization.images import write_png
 from registry.build import build
 from registry.config.loader import load_config
@@ -283,8 +282,8 @@ class SelfLabeller:
     def __init__(self, model: Any, frames: Sequence[Frame]) -> None:
         self.detection, self.pose = TopDown.of_model(model), PoseEstimator(model)
         self.zoom = choose_zoom(self.detection, self.pose, frames[:NUM_ZOOM_FRAMES])
-        self._names, pairs = model.keypoints["names"], model.keypoints["flip_pairs"]
-        self._is_mirrored, self._mirrored_order = bool(pairs), flip_order(len(self._names), pairs)
+        self._names = model.keypoints["names"]
+        self._is_mirrored = bool(model.keypoints["flip_pairs"])
 
     def __call__(self, frame: Frame) -> Labels:
         """Return the animals of a frame, the clearest first, with their crops and sure points.
@@ -315,11 +314,5 @@ class SelfLabeller:
         crops = [self.detection.crop(frame, each)[0] for each in scaled]
         views: Array = self.pose.estimate(crops)[0][:, :, 0]
         if self._is_mirrored:
-            mirrored = self.pose.estimate([_mirror(crop) for crop in crops])[0][:, :, 0]
-            views = np.concatenate((views, mirrored[:, self._mirrored_order]))
+            views = np.concatenate((views, self.pose.estimate_mirrored(crops)[0][:, :, 0]))
         return views
-
-
-def _mirror(crop: Frame) -> Frame:
-    assert crop.affine is not None
-    return Frame(crop.image[:, ::-1], crop.affine * np.array([[-1], [1]]))

@@ -1,6 +1,5 @@
 """Read predictions and labels, and pair them by the names of their frames and keypoints."""
 
-import os
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
@@ -21,10 +20,10 @@ from components.data.sources.label_matching import (
     strip_suffixes,
 )
 from registry.evaluation.instance_metrics import Frame, animal_lengths, box_areas
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 from zoo.results.tracks import Tracks, to_labels
 
-Poses = str | os.PathLike[str] | Labels | Tracks | Array
+Poses = PathLike | Labels | Tracks | Array
 
 
 class PairedFrames(NamedTuple):
@@ -49,10 +48,8 @@ class PairedFrames(NamedTuple):
 
 def pair_frames(predictions: Poses, labels: Poses) -> PairedFrames:
     """Pair each labelled frame with its predictions; arguments and errors of `score_instances`."""
-    (found_title, found), (title, truth) = (
-        _load(predictions, "predictions"),
-        _load(labels, "labels"),
-    )
+    (found_title, found) = _load(predictions, "predictions")
+    (title, truth) = _load(labels, "labels")
     is_array = isinstance(predictions, np.ndarray)
     if is_array or isinstance(labels, np.ndarray):
         if len(found.names) != len(truth.names):

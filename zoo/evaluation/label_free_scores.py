@@ -59,9 +59,8 @@ def score_without_labels(
     eval_datasets = LazyDatasets(parse_section(cfg, "data"))
     dataset = datasets(split)
     dataset_cfg = getattr(datasets.data, split)
-    if split == "train" and dataset_cfg.get(
-        "labelled_only"
-    ):  # labelled frames are rarely consecutive
+    # labelled frames are rarely consecutive
+    if split == "train" and dataset_cfg.get("labelled_only"):
         every_frame = {k: v for k, v in dataset_cfg.items() if k not in ("fold", "exclude_fold")}
         dataset = build({**every_frame, "labelled_only": False}, "data.train", "datasets")
     eval_datasets.replace("test", _FrameGroups(dataset))

@@ -118,7 +118,7 @@ def evaluate(
         if is_for_model or predictions or options or labels is not None or sigmas is not None:
             raise UsageError("--clip takes an animation, with --picture and --judge alone.")
         return _score_animation(scored, clip, picture, judge, device)
-    if picture is not None or judge is not None or _is_video(ref):
+    if picture is not None or judge is not None or _is_file(ref, ANIMATION_SUFFIXES):
         raise UsageError("To score an animation, give the clip that it should equal: --clip FILE.")
     if labels is not None:
         if device is not None:
@@ -155,9 +155,9 @@ def evaluate(
     return Scores(rows)
 
 
-def _is_video(ref: Any) -> bool:
+def _is_file(ref: Any, suffixes: Sequence[str]) -> bool:
     is_path = isinstance(ref, (str, os.PathLike))
-    return is_path and Path(ref).suffix.lower() in ANIMATION_SUFFIXES and Path(ref).is_file()
+    return is_path and Path(ref).suffix.lower() in suffixes and Path(ref).is_file()
 
 
 def _score_animation(
@@ -176,9 +176,7 @@ def _score_animation(
 
 
 def _is_keypoints(ref: Any) -> bool:
-    if isinstance(ref, (str, os.PathLike)):
-        return Path(ref).suffix.lower() in RESULT_SUFFIXES and Path(ref).is_file()
-    return hasattr(ref, "xy") or hasattr(ref, "shape")
+    return _is_file(ref, RESULT_SUFFIXES) or hasattr(ref, "xy") or hasattr(ref, "shape")
 
 
 def _score_keypoints(ref: Any, labels: Poses, sigmas: float | Sequence[float] | None) -> Scores:

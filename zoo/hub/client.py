@@ -15,11 +15,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 from huggingface_hub import errors as hf_errors
-from huggingface_hub.utils.tqdm import (
-    are_progress_bars_disabled,
-    disable_progress_bars,
-    enable_progress_bars,
-)
+from huggingface_hub.utils.tqdm import are_progress_bars_disabled, disable_progress_bars
 
 from registry.io.hub_retries import (
     http_status,
@@ -198,9 +194,8 @@ def _translate_error(
         wait = requested_wait(error)
         advice = "" if wait is None else f" It asks to wait {wait} s."
         return HubUnreachableError(f"{endpoint} answered with status {status}{reason}.{advice}")
-    if isinstance(error, (ValueError, LookupError, TypeError, AttributeError)) and not isinstance(
-        error, hf_errors.HFValidationError
-    ):
+    is_bad_value = isinstance(error, (ValueError, LookupError, TypeError, AttributeError))
+    if is_bad_value and not isinstance(error, hf_errors.HFValidationError):
         # raised by the client while parsing a response
         return invalid_response_error(f"the client cannot read its answer ({type(error).__name__})")
     library = type(error).__module__.partition(".")[0]
@@ -235,18 +230,11 @@ def _describe_account(token: str | None) -> str:
     return "your token"
 
 
-@contextlib.contextmanager
-def progress_bars() -> Iterator[None]:
+def progress_bars() -> contextlib.AbstractContextManager[object]:
     """Let the client show its progress bars only on a terminal; its own variable has priority."""
     configurable = constants.HF_HUB_DISABLE_PROGRESS_BARS is None
     hide = configurable and not sys.stderr.isatty() and not are_progress_bars_disabled()
-    if hide:
-        disable_progress_bars()
-    try:
-        yield
-    finally:
-        if hide:
-            enable_progress_bars()
+    return disable_progress_bars() if hide else contextlib.nullcontext()
 
 
 def get_repo_info(repo_id: str, revision: str | None, token: str | None) -> hf.ModelInfo:

@@ -16,7 +16,7 @@ import huggingface_hub as hf
 from huggingface_hub import constants
 
 from registry.io import folders
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_text
 from registry.io.hub_models import download_command
 from registry.io.hub_retries import with_reconnects, with_retries
 from zoo import errors
@@ -81,8 +81,7 @@ def _record_revision(snapshot: Path, revision: str, repo_id: str) -> None:
     file, commit = snapshot.parents[1] / "refs" / revision, snapshot.name
     try:
         if not (file.is_file() and file.read_bytes() == commit.encode()):
-            with atomic_write(file) as temporary:
-                temporary.write_bytes(commit.encode())
+            write_text(file, commit)
     except OSError:  # the package itself is complete, as in a cache that is read-only
         advice = f"To use it offline, give revision='{commit}'."
         log.warning("Could not record '%s' of %s in the cache. %s", revision, repo_id, advice)
@@ -234,9 +233,8 @@ def _download_backbone(
     # asked first: the download retries an unreachable host for minutes, and the announced size
     # comes from the package
     with translate_hub_errors(repo_id, commit, token):
-        size = with_reconnects(
-            partial(hf.get_hf_file_metadata, url, token=token, timeout=client.TIMEOUT_S)
-        ).size
+        ask = partial(hf.get_hf_file_metadata, url, token=token, timeout=client.TIMEOUT_S)
+        size = with_reconnects(ask).size
     if size != reference.size:
         raise IntegrityError(
             f"{needs}, but that file has {size} bytes instead of {reference.size}. Nothing was "

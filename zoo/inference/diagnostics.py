@@ -116,7 +116,12 @@ class Diagnostics:
                 where=where,
             )
             self.doubt(finding, "more individuals than were expected")
-        self._mention_other_faces()
+        if self._has_several_faces:
+            message = (
+                "{name}: there seem to be several faces, and this model returns one per image. "
+                "For the others, crop the images to one face each."
+            )
+            write_line(Finding("several_faces", message, "info", name=self.name))
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
         if needs_labels:
@@ -181,14 +186,6 @@ class Diagnostics:
             for row, image in enumerate(batch.images)
             if row in rows and is_found[row]
         )
-
-    def _mention_other_faces(self) -> None:
-        if self._has_several_faces:
-            message = (
-                "{name}: there seem to be several faces, and this model returns one per image. "
-                "For the others, crop the images to one face each."
-            )
-            write_line(Finding("several_faces", message, "info", name=self.name))
 
     def compare_with_training(self, tracks: Tracks, is_video: bool) -> None:
         """Warn of stretches, or of a set of photographs, with far lower scores than in training."""

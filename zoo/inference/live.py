@@ -204,9 +204,8 @@ class LivePredictor:
         high = self._chain.pose.model.predict_thresholds.high_instance_score
         if limit is None or self._num_crowded >= NUM_CROWDED_FRAMES:
             return
-        self._num_crowded = (self._num_crowded + 1) * bool(
-            (detections.scores[limit:] >= high).any()
-        )
+        is_crowded = (detections.scores[limit:] >= high).any()
+        self._num_crowded = self._num_crowded + 1 if is_crowded else 0
         if self._num_crowded == NUM_CROWDED_FRAMES:
             write_line(
                 f"the frames seem to show more {self._noun.many} than {limit}. To keep the others, "

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import islice
+from itertools import batched
 
 import cv2
 import numpy as np
@@ -13,10 +13,9 @@ from components.data.formats.frame_names import FrameNames
 from components.data.media.files import recording_name
 from components.data.media.grayscale import expand_gray
 from components.data.media.recording import Recording
-from components.data.media.resize import fit_image
+from components.data.media.resize import cut_window
 from components.data.tracking.motion.windows import MIN_SIDE, window_around
-from components.rendering.animation import Rendering
-from components.rendering.methods import find_layer_names, finds_subject
+from components.rendering.animation import Rendering, find_layer_names, finds_subject
 from registry.contract import need
 from registry.errors import ConfigError
 from registry.runtime.modules import eval_mode
@@ -118,27 +117,19 @@ def _iter_views(model: Model, recording: Recording, tracks: Tracks) -> Iterator[
     if isinstance(recording, PreparedRecording):
         yield from _iter_cropped_views(recording)
         return
-    assert model.preprocess is not None
+    preprocess = model.preprocess
+    assert preprocess is not None
     for t, image in iter_images(recording, tracks, list_predicted(tracks)):
-        if finds_subject(model):
-            yield from _iter_subject_views(model, t, image, tracks.xy[t])
+        if not finds_subject(model):
+            height, width = image.shape[:2]
+            yield (t, 0), preprocess.fitted(image)[0], preprocess.window((width, height))
             continue
-        height, width = image.shape[:2]
-        yield (t, 0), model.preprocess.fitted(image)[0], model.preprocess.window((width, height))
-
-
-def _iter_subject_views(model: Model, t: int, image: Array, poses: Array) -> Iterator[View]:
-    """Yield a crop around each pose (K, 2) of a frame that has any points."""
-    assert model.preprocess is not None
-    for individual, xy in enumerate(poses):
-        if len(points := xy[np.isfinite(xy[:, 0])]):
-            side = max(SUBJECT_CROP_SCALE * np.ptp(points, axis=0).max(), MIN_SIDE)
-            window = window_around(
-                ((points.min(axis=0) + points.max(axis=0)) / 2).tolist(), (side, side)
-            )
-            size = model.preprocess.image_size
-            crop = fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
-            yield (t, individual), crop, window
+        for individual, xy in enumerate(tracks.xy[t]):  # a crop around each pose that has points
+            if len(points := xy[np.isfinite(xy[:, 0])]):
+                side = max(SUBJECT_CROP_SCALE * np.ptp(points, axis=0).max(), MIN_SIDE)
+                center = (points.min(axis=0) + points.max(axis=0)) / 2
+                window = window_around(center.tolist(), (side, side))
+                yield (t, individual), cut_window(image, window, preprocess.image_size), window
 
 
 def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
@@ -161,7 +152,7 @@ def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: 
     keys = np.full(tracks.xy.shape[:2], ABSENT)
     views = _iter_views(model, recording, tracks)
     views = track_progress(views, recording.expected_length, "drawing masks")
-    while batch := list(islice(views, batch_size)):
+    for batch in batched(views, batch_size, strict=False):
         places, pixels, windows = zip(*batch)
         images = torch.from_numpy(np.stack(pixels)).movedim(-1, 1) / WHITE
         images = images.to(next(model.parameters()))

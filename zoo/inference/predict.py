@@ -40,6 +40,8 @@ from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.tracks import Tracks
 from zoo.results.zones import ZONES_SUFFIX
 
+FILE_SUFFIXES = (".csv", ".json", ".npz", ".h5", ".mp4")
+
 
 @dataclass(frozen=True, slots=True)
 class PredictionResult:
@@ -255,13 +257,7 @@ def predict_to_files(
         check_exists(path)
     if Path(out).exists() and not Path(out).is_dir():
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
-    if not Path(out).exists() and Path(out).suffix.lower() in (
-        ".csv",
-        ".json",
-        ".npz",
-        ".h5",
-        ".mp4",
-    ):
+    if not Path(out).exists() and Path(out).suffix.lower() in FILE_SUFFIXES:
         raise ValueError(f"--out '{out}' looks like a file. Give a folder for the results.")
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)

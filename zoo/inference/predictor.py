@@ -24,7 +24,7 @@ from components.data.tracking.students.following import Observer
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.build import build
 from registry.contract import need
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_count
 from registry.findings import Finding, KeypointZooWarning
 from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
@@ -43,7 +43,6 @@ from registry.runtime.precision import (
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from registry.type_aliases import Array
-from registry.wording import format_count
 from zoo.inference.assembly import (
     filter_tracks,
     list_problems,
@@ -203,6 +202,9 @@ class Predictor:
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self.flow_interval = flow_interval and int(flow_interval)
+        self._accelerated: dict[str, Model] = {}
+        # all clips of a set share one file
+        self._digest_files = cache(lambda *files: digest_files(files))
         self.top_down: TopDown | None = None
         self._identities = GivenIdentities()
         if identities is not None:
@@ -438,10 +440,6 @@ class Predictor:
         return EstimateLog(chain.pose.shape, file, ascii(key), chain.pose.precision)
 
     @cached_property
-    def _digest_files(self) -> Callable[..., str]:
-        return cache(lambda *files: digest_files(files))  # all clips of a set share one file
-
-    @cached_property
     def _weights_digest(self) -> str:
         digest = hashlib.sha256()
         for name, value in sorted(self.model.state_dict().items()):
@@ -568,10 +566,6 @@ class Predictor:
             crops = [crop for frame, found in pairs for crop in detection.crop(frame, found[:1])]
             crops = crops or frames
         return [torch.from_numpy(expand_gray(crop.image)).movedim(-1, 0) / 255 for crop in crops]
-
-    @cached_property
-    def _accelerated(self) -> dict[str, Model]:
-        return {}
 
     def _accelerate(self, plan: PrecisionPlan, num_frames: int | None) -> Model:
         """Return the model of a plan, with faster light U-Nets if so many frames repay that."""

@@ -7,8 +7,6 @@ digest, so an interrupted installation never pairs a package with the origin of 
 Listing them needs neither torch nor mmengine; the architecture check imports both.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -135,9 +133,8 @@ def with_package_metadata(entry: Entry, root: Path) -> Entry:
 
 def read_digest(root: Path) -> str:
     """Return the digest of the package in ``root`` without checking its files."""
-    return hashlib.sha256(
-        strict_json.read_small_file(root / "manifest.json", root.name)
-    ).hexdigest()
+    manifest = strict_json.read_small_file(root / "manifest.json", root.name)
+    return hashlib.sha256(manifest).hexdigest()
 
 
 def origin_file(root: Path, digest: str) -> Path:

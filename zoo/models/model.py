@@ -173,7 +173,8 @@ class Model(nn.Module):
         if self.preprocess is not None:
             if not isinstance(images, (Tensor, PreprocessedImages)):
                 images = self.preprocess(images)
-            batch = to_model_input(self, images)
+            parameter: Tensor = next(self.parameters())
+            batch = self.preprocess.to_batch(images).to(parameter.device, parameter.dtype)
             is_calibrated = bool(self.min_mean_score)
             if self.ood_detector is not None and not (is_calibrated or isinstance(images, Tensor)):
                 sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
@@ -231,13 +232,6 @@ class Model(nn.Module):
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
         # pickle cannot look up a generated class by its name, but it can look up the pipeline's
         return _empty_model, (self.pipeline_class,), self.__getstate__()  # type: ignore[no-untyped-call]
-
-
-def to_model_input(model: Model, images: Images | PreprocessedImages | Tensor) -> Tensor:
-    """Return `Preprocess.to_batch` of a model that has ``preprocess``, on its device and dtype."""
-    assert model.preprocess is not None
-    parameter: Tensor = next(model.parameters())
-    return model.preprocess.to_batch(images).to(parameter.device, parameter.dtype)
 
 
 def _find_points(model: Model, images: Any) -> Tensor:

@@ -227,8 +227,7 @@ class Preprocess:
             return images
         if not torch.compiler.is_compiling():
             self._check_stretch((images.shape[3], images.shape[2]))
-        resized: Tensor = interpolate(images.float(), size, mode="bilinear", antialias=True)
-        return resized
+        return interpolate(images.float(), size, mode="bilinear", antialias=True)
 
     def _check_stretch(self, size: tuple[int, int]) -> None:
         """Warn if a tensor of this (width, height) shows other pixels than an image would."""

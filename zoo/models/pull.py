@@ -20,12 +20,7 @@ from zoo.models.installed import (
     package_folder,
     read_digest,
 )
-from zoo.models.locate import (
-    LocatedPackage,
-    file_sizes,
-    locate,
-    locate_backbones,
-)
+from zoo.models.locate import file_sizes, locate, locate_backbones
 from zoo.package import writer as package_writer
 from zoo.package.reader import Package, adopt_edited_card
 from zoo.package.schema import backbone_sizes
@@ -81,18 +76,15 @@ def pull(
     digest = (adopt_edited_card(located.package) if is_copied else located.package).digest
     if install:
         fetched = replace(options, force=False)
-        root = install_package(located.package, install, _describe_origin(located), access=fetched)
+        origin = located.entry.origin or f"package {root.absolute()}"
+        if located.repo_id is not None and located.commit is not None:
+            origin = f"hf:{located.repo_id}@{located.commit[:8]}"
+        root = install_package(located.package, install, origin, access=fetched)
     if dest is not None:
         files = {path: root / path for path in located.package.manifest["files"]}
         package_writer.write_package(dest, files, overwrite=True, expected=digest)
         root = Path(dest)
     return PullResult(root, located.commit, digest, sizes, install, backbones)
-
-
-def _describe_origin(located: LocatedPackage) -> str:
-    if located.repo_id is not None and located.commit is not None:
-        return f"hf:{located.repo_id}@{located.commit[:8]}"
-    return located.entry.origin or f"package {located.package.root.absolute()}"
 
 
 def find_installable_entry(name: str) -> Entry:

@@ -148,10 +148,6 @@ def _numel_factory(*size: Any, **kwargs: Any) -> int:
     return math.prod(_iter_ints([size, kwargs.get("size", ())]))
 
 
-def _numel_new(self: Tensor, *size: Any, **kwargs: Any) -> int:
-    return _numel_factory(*size, **kwargs)
-
-
 def _numel_from_size(size: Any, *_: Any, **__: Any) -> int:
     return math.prod(_iter_ints((size,)))
 
@@ -165,16 +161,7 @@ def _numel_random(*args: Any, size: Any = None, **_: Any) -> int:
 
 def _numel_arange(*args: float, start: float = 0, end: float = 0, step: float = 1, **_: Any) -> int:
     first, last, increment = (*((0,) if len(args) == 1 else ()), *args, *(start, end, step))[:3]
-    count: int = math.ceil(abs((last - first) / (increment if len(args) == 3 else step)))
-    return count
-
-
-def _numel_linspace(start: Any, end: Any, steps: int, *_: Any, **__: Any) -> int:
-    return steps
-
-
-def _numel_eye(n: int, m: int | None = None, **_: Any) -> int:
-    return n * (n if m is None else m)
+    return math.ceil(abs((last - first) / (increment if len(args) == 3 else step)))
 
 
 def _numel_interpolate(
@@ -208,10 +195,6 @@ def _numel_matmul(input: Tensor, other: Tensor, **_: Any) -> int:
     return math.prod((*_broadcast_shapes(input.shape[:-2], other.shape[:-2]), *rows, *columns))
 
 
-def _numel_linear(input: Tensor, weight: Tensor, *_: Any) -> int:
-    return math.prod(input.shape[:-1]) * len(weight)
-
-
 def _numel_einsum(equation: str, *args: Any) -> int:
     left, _, right = equation.replace(" ", "").partition("->")
     operands = list(_iter_tensors(args))
@@ -221,14 +204,6 @@ def _numel_einsum(equation: str, *args: Any) -> int:
         for k, n in zip(subscripts, tensor.shape)
     }
     return math.prod(sizes[letter] for letter in right)
-
-
-def _numel_outer(input: Tensor, other: Tensor) -> int:
-    return input.numel() * other.numel()
-
-
-def _numel_cdist(x1: Tensor, x2: Tensor, *_: Any, **__: Any) -> int:
-    return math.prod(x1.shape[:-1]) * x2.shape[-2]
 
 
 def _numel_one_hot(input: Tensor, num_classes: int = -1) -> int:
@@ -243,16 +218,8 @@ def _numel_affine_grid(theta: Tensor, size: Sequence[int], *_: Any, **__: Any) -
     return len(theta) * math.prod(size[2:]) * len(size[2:])
 
 
-def _numel_cat(tensors: Any, *_: Any, **__: Any) -> int:
-    return sum(tensor.numel() for tensor in tensors)
-
-
 def _numel_index_select(input: Tensor, dim: int, index: Tensor, *_: Any, **__: Any) -> int:
     return input.numel() // max(input.shape[dim], 1) * index.numel()
-
-
-def _numel_gather(input: Tensor, dim: int, index: Tensor, **_: Any) -> int:
-    return index.numel()
 
 
 def _numel_getitem(input: Tensor, index: Any) -> int:
@@ -261,19 +228,11 @@ def _numel_getitem(input: Tensor, index: Any) -> int:
     return max([input.numel(), *(tensor.numel() for tensor in _iter_tensors(index))])
 
 
-def _numel_embedding(input: Tensor, weight: Tensor, *_: Any, **__: Any) -> int:
-    return input.numel() * weight.shape[1]
-
-
 def _numel_adaptive_pool(input: Tensor, output_size: Any, *_: Any, **__: Any) -> int:
     return math.prod(input.shape[:2]) * math.prod(
         length if target is None else target
         for length, target in zip(input.shape[2:], _to_tuple(output_size, input.ndim - 2))
     )
-
-
-def _numel_diag(input: Tensor, *_: Any, **__: Any) -> int:
-    return input.numel() * input.shape[-1]
 
 
 def _numel_conv(
@@ -343,10 +302,8 @@ def _conv_at_center(
     convolve = (functional.conv1d, functional.conv2d, functional.conv3d)[weight.ndim - 3]
     if min([0, *_iter_ints([padding])]) < 0 or min([1, *_iter_ints([stride, dilation])]) < 1:
         return convolve(input, weight, bias, stride, padding, dilation, groups)  # torch raises
-    shape, dilations = (
-        _conv_output_shape(input, weight, stride, padding, dilation),
-        _to_tuple(dilation, input.ndim - 2),
-    )
+    shape = _conv_output_shape(input, weight, stride, padding, dilation)
+    dilations = _to_tuple(dilation, input.ndim - 2)
     for axis, (dilation_i, kernel) in enumerate(zip(dilations, weight.shape[2:]), start=2):
         extent = dilation_i * (kernel - 1) + 1
         shortfall = max(extent - input.shape[axis], 0)  # a kernel larger than the image
@@ -361,35 +318,40 @@ PRODUCTS = ("matmul", "rmatmul", "mm", "bmm", "linear", "einsum", "cdist")
 # torch function -> elements of its result, for those whose result may be larger than their inputs
 OUTPUT_SIZE_RULES: dict[str, Callable[..., int]] = {
     **dict.fromkeys(("zeros", "ones", "empty", "rand", "randn"), _numel_factory),
-    **dict.fromkeys(("new_zeros", "new_ones", "new_empty"), _numel_new),
+    **dict.fromkeys(("new_zeros", "new_ones", "new_empty"), _numel_factory),  # it skips tensors
     "full": _numel_from_size,
     "new_full": lambda self, size, *_, **__: _numel_from_size(size),
     "randint": _numel_random,
     "normal": _numel_random,
     "randperm": _numel_from_size,
     "arange": _numel_arange,
-    "eye": _numel_eye,
-    **dict.fromkeys(("linspace", "logspace"), _numel_linspace),
+    "eye": lambda n, m=None, **_: n * (n if m is None else m),
+    **dict.fromkeys(("linspace", "logspace"), lambda start, end, steps, *_, **__: steps),
     **dict.fromkeys(("interpolate", "upsample"), _numel_interpolate),
     "pad": _numel_pad,
     "repeat": _numel_repeat,
     "tile": _numel_repeat,
     "repeat_interleave": _numel_repeat_interleave,
     **dict.fromkeys(("matmul", "mm", "bmm"), _numel_matmul),
-    "linear": _numel_linear,
+    "linear": lambda input, weight, *_: math.prod(input.shape[:-1]) * len(weight),
     "einsum": _numel_einsum,
-    "cdist": _numel_cdist,
-    **dict.fromkeys(("outer", "ger", "kron"), _numel_outer),
+    "cdist": lambda x1, x2, *_, **__: math.prod(x1.shape[:-1]) * x2.shape[-2],
+    **dict.fromkeys(("outer", "ger", "kron"), lambda input, other: input.numel() * other.numel()),
     "one_hot": _numel_one_hot,
     "grid_sample": _numel_grid_sample,
     "affine_grid": _numel_affine_grid,
-    **dict.fromkeys(("cat", "concat", "stack", "hstack", "vstack", "dstack"), _numel_cat),
+    **dict.fromkeys(
+        ("cat", "concat", "stack", "hstack", "vstack", "dstack"),
+        lambda tensors, *_, **__: sum(tensor.numel() for tensor in tensors),
+    ),
     "index_select": _numel_index_select,
-    "gather": _numel_gather,
+    "gather": lambda input, dim, index, **_: index.numel(),
     "getitem": _numel_getitem,
-    "embedding": _numel_embedding,
+    "embedding": lambda input, weight, *_, **__: input.numel() * weight.shape[1],
     **dict.fromkeys(("adaptive_avg_pool2d", "adaptive_max_pool2d"), _numel_adaptive_pool),
-    **dict.fromkeys(("diag", "diag_embed"), _numel_diag),
+    **dict.fromkeys(
+        ("diag", "diag_embed"), lambda input, *_, **__: input.numel() * input.shape[-1]
+    ),
     **dict.fromkeys(CONVOLUTIONS, _numel_conv),
     **dict.fromkeys(
         ("conv_transpose1d", "conv_transpose2d", "conv_transpose3d"), _numel_conv_transpose

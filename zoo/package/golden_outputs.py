@@ -115,11 +115,8 @@ def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
                 source=scaled["source"], driving=scaled["driving"], target=scaled["driving"]
             )
             outputs = {"": infer_as_published(model, batch)}
-    stages: dict[str, Tensor] = {}
-    for name, value in outputs.items():
-        for key, tensor in _iter_tensors(value, name):
-            stages[key] = _subsample(tensor)
-    return stages
+    stages = (stage for name, value in outputs.items() for stage in _iter_tensors(value, name))
+    return {key: _subsample(tensor) for key, tensor in stages}
 
 
 def _iter_tensors(value: Any, prefix: str) -> Iterator[tuple[str, Tensor]]:

@@ -242,10 +242,9 @@ def _check_files_present(
             f"({', '.join(missing[:3])}{', ...' if len(missing) > 3 else ''}) in {root}; a "
             "download or copy was probably interrupted. Fetch it again."
         )
-    for folder, folders, names in os.walk(root):
-        linked = [name for name in folders if (Path(folder) / name).is_symlink()]
-        for name in (*names, *linked):
-            file = Path(folder) / name
+    for folder, _, names in root.walk():  # which lists a link to a folder among the files
+        for name in names:
+            file = folder / name
             path = file.relative_to(root).as_posix()
             if path.startswith("."):  # files of git and of the Hub's client
                 continue

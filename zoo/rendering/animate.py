@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
+from itertools import batched, islice
 from pathlib import Path
 from typing import Any
 
@@ -17,12 +17,11 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
-from components.rendering.animation import as_renders, start_animation
-from components.rendering.methods import finds_subject
+from components.rendering.animation import as_renders, finds_subject, start_animation
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
 from registry.contract import Outputs
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_count
 from registry.findings import Finding
 from registry.io.folders import CLIP, check_output
 from registry.limits import MAX_BATCH_SIZE, refuse_above
@@ -30,7 +29,6 @@ from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
 from registry.runtime.progress import track_progress, write_line
-from registry.wording import format_count
 from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
@@ -365,10 +363,9 @@ def check_paths(out: Path, *inputs: Path) -> None:
 
 def iter_batches(
     frames: Iterable[Image], size: int, device: torch.device
-) -> Iterator[tuple[list[Image], Tensor]]:
+) -> Iterator[tuple[Sequence[Image], Tensor]]:
     """Yield the frames of each batch, and the batch (T, 3, H, W) in [0, 1]."""
-    frames = iter(frames)
-    while batch := list(islice(frames, size)):
+    for batch in batched(frames, size, strict=False):
         images = torch.from_numpy(np.stack(batch)).to(device)
         yield batch, images.permute(0, 3, 1, 2).float() / 255
 
@@ -423,8 +420,7 @@ def iter_outputs(
     draw = start_animation(model, source, start, adapt_scale)
     num_pixels = max(image[0, 0].numel() for image in (source, start) if image is not None)
     batch_size = min(batch_size, max(MAX_BATCH_PIXELS // num_pixels, 1))
-    frames = iter(frames)
-    while batch := list(islice(frames, batch_size)):
+    for batch in batched(frames, batch_size, strict=False):
         outputs = draw(drawing.to_tensor([seen for _, seen in batch]))
         for row, (frame, _) in enumerate(batch):
             yield frame, outputs, row

@@ -20,12 +20,12 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop, fit_image
 from components.data.media.transparency import Colour
 from components.data.tracking.motion.windows import window_around
-from components.rendering.methods import finds_subject
+from components.rendering.animation import finds_subject
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError
 from registry.framing import WHITE
-from registry.optional_methods import find_method
+from registry.signatures import find_method
 from zoo.inference.crops.cropping import Cropping, has_learned_crops
 from zoo.models.preprocess import Preprocess
 from zoo.models.suitability import warn_if_stretched, warn_if_transparent, warn_if_unusual
@@ -246,7 +246,8 @@ class Canvas:
                 nothing to put behind the subject, and it stays in its place.
         """
         is_moved = centre is not None and outputs.layers is not None
-        if layer == "render" and not (is_moved or self._replaces_background(outputs)):
+        has_mask = has_field(outputs, "layers.mask")
+        if layer == "render" and not (is_moved or (has_mask and self.backdrop is not None)):
             return self.paste(need(outputs, "render")[row])
         layers: Layers = need(outputs, "layers")
         if layer == "background":
@@ -263,9 +264,6 @@ class Canvas:
             return cutout
         colours = layers.foreground[row] if layer == "foreground" else torch.ones_like(mask)
         return _blend(np.zeros_like(self.picture), colours.expand(3, -1, -1), window, mask)
-
-    def _replaces_background(self, outputs: Outputs) -> bool:
-        return has_field(outputs, "layers.mask") and self.backdrop is not None
 
 
 class SquareCanvas(Canvas):
@@ -341,7 +339,4 @@ def _fade(start: int, length: int, limit: int) -> NDArray[np.float32]:
     """Return the opacity (length,) along one axis of a window, in a picture of ``limit`` pixels."""
     rise = np.minimum((np.arange(length, dtype=np.float32) + 0.5) / (FEATHER * length), 1)
     ones = np.ones(length, np.float32)
-    fade: NDArray[np.float32] = np.minimum(
-        rise if start > 0 else ones, rise[::-1] if start + length < limit else ones
-    )
-    return fade
+    return np.minimum(rise if start > 0 else ones, rise[::-1] if start + length < limit else ones)

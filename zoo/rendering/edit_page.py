@@ -2,7 +2,6 @@
 
 import base64
 import re
-from collections.abc import Callable
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -11,10 +10,10 @@ import numpy as np
 import torch
 
 from components.visualization.images import encode_png
-from registry.contract import Landmarks, Outputs, has_field, need
+from registry.contract import has_field, need
 from registry.runtime.threads import take_turns
 from registry.type_aliases import Array
-from zoo.rendering.canvas import Canvas, check_layer
+from zoo.rendering.canvas import check_layer
 from zoo.rendering.display_aspect import Image, resize
 from zoo.rendering.edit_pose import Editor
 
@@ -27,8 +26,10 @@ class EditPage:
 
     def __init__(self, editor: Editor) -> None:
         self._editor = editor
-        self._canvas = lru_cache(maxsize=8)(self._reduce)
-        self._renderer = lru_cache(maxsize=1)(self._make_renderer)
+        self._canvas = lru_cache(maxsize=8)(lambda n: editor.canvas(n).reduced(PREVIEW_SIDE))
+        self._renderer = lru_cache(maxsize=1)(
+            lambda number: self._editor.make_renderer(number, self._canvas(number).region)
+        )
 
     def handle_request(self, path: str, body: Any) -> Any:
         """Serve ``/state``, ``/frame/N``, ``/preview/N`` and ``/full/N``; see zoo/cli/web_server.
@@ -54,12 +55,6 @@ class EditPage:
                 return self._preview(number, xy, appearance, layer)
             image = editor.draw(number, xy, appearance=appearance, layer=layer)
         return {"image": _to_url(image, synthetic=True)}
-
-    def _reduce(self, number: int) -> Canvas:
-        return self._editor.canvas(number).reduced(PREVIEW_SIDE)
-
-    def _make_renderer(self, number: int) -> Callable[[Landmarks], Outputs]:
-        return self._editor.make_renderer(number, self._canvas(number).region)
 
     def _describe(self, number: int) -> dict[str, Any]:
         """Return a frame, its points and their names; one that is left out has no name."""

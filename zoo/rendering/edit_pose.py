@@ -12,14 +12,12 @@ import numpy as np
 import torch
 
 from components.data.media.resize import fit_image, to_normalized, to_pixels
-from components.rendering.animation import as_renders, find_poses
-from components.rendering.methods import finds_subject
+from components.rendering.animation import as_renders, find_poses, finds_subject
 from components.visualization.images import write_png
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
-from registry.io.folders import PICTURE, claim_file
 from registry.limits import MAX_EDITED_FRAMES
-from registry.optional_methods import accepts
+from registry.signatures import accepts
 from registry.type_aliases import Array
 from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
@@ -170,7 +168,10 @@ class Editor:
         """
         appearance = number if appearance is None else appearance
         canvas, pose = self.canvas(appearance), self.pose(number, xy, appearance)
-        outputs = self._render(pose, appearance, "render" if layer == ALL_LAYERS else layer)
+        check_layer("render" if layer == ALL_LAYERS else layer, self.layers)
+        # Only a model that finds its subject is slow to start; another may have new weights.
+        make_renderer = self._renderer if self._finds_subject else self.make_renderer
+        outputs = make_renderer(appearance)(pose)
         if layer != ALL_LAYERS:
             return resize(canvas.compose(outputs, layer=layer), canvas.size)
         pose = outputs.landmarks or pose
@@ -195,28 +196,19 @@ class Editor:
             pose = self.model.retarget(pose, self.landmarks(appearance), found)
         return pose
 
-    def _render(self, pose: Landmarks, appearance: int, layer: str) -> Outputs:
-        check_layer(layer, self.layers)
-        # Only a model that finds its subject is slow to start; another may have new weights.
-        make_renderer = self._renderer if self._finds_subject else self.make_renderer
-        return make_renderer(appearance)(pose)
 
-
-def edit(
-    ref: str | Path,
+def write_edit(
+    editor: Editor,
     image: str | Path,
     moves: Mapping[int, Sequence[float]] | Mapping[str, Sequence[float]],
     out: str | Path,
-    *,
-    box: Sequence[int] | None = None,
-    layer: str = "render",
-    crop: bool | None = None,
-    subject: str | None = None,
+    layer: str,
 ) -> list[list[float]]:
     """Write an image reconstructed with moved landmarks.
 
     Args:
-        ref, image, box, crop, subject: see :class:`Editor`.
+        editor: one that has opened the image, after ``out`` was claimed.
+        image: the file of that image.
         moves: a landmark's index or name -> (x, y) by which it moves, in pixels of the image.
         out: the PNG file; it has the size of the image if the model has a ``working_size``, and
             else the model's resolution and the aspect ratio of what it sees of the image.
@@ -230,19 +222,6 @@ def edit(
     Raises:
         ValueError: there is no such landmark or layer.
     """
-    with claim_file(Path(out), PICTURE, inputs=[image]):
-        editor = Editor(ref, [image], box, crop=crop, subject=subject)
-        return write_edit(editor, image, moves, out, layer)
-
-
-def write_edit(
-    editor: Editor,
-    image: str | Path,
-    moves: Mapping[int, Sequence[float]] | Mapping[str, Sequence[float]],
-    out: str | Path,
-    layer: str,
-) -> list[list[float]]:
-    """Do what :func:`edit` does, with an editor that has opened the image after the claim."""
     affine = editor.affines[0]
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     names = list(editor.model.keypoints["names"])

@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 
 from components.data.media.recording import Recording
-from components.data.media.resize import Crop, fit_image
+from components.data.media.resize import Crop, cut_window
 from components.data.tracking.motion.moving_background import (
     DISTANCES,
     MovingBackground,
@@ -100,7 +100,7 @@ class SubjectWindows:
 
     def cut(self, number: int, frame: Image, side: ImageSize) -> Image:
         """Return the window of a frame as (side, side, 3)."""
-        return fit_image(frame, side, crop=self.window(number), border=cv2.BORDER_REPLICATE)[0]
+        return cut_window(frame, self.window(number), side)
 
     def canvas(self, number: int, frame: Image) -> Canvas:
         """Return a frame with its window, and with what other frames show behind its subject."""

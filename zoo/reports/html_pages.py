@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_text
 
 Table = list[list[str]]  # the first row is the header
 STYLE = """body{font:16px/1.45 system-ui;margin:1.5em auto;max-width:70em;padding:0 1em;color:#222}
@@ -32,14 +32,9 @@ def write_tables(
         page += [f"<h2>{html.escape(name)}</h2>", html_table(table)]
     for name, image in images.items():
         page += [f"<h2>{html.escape(name)}</h2>", html_image(image)]
-    write_text(path.with_name(f"{path.name}.md"), "\n\n".join(markdown))
-    write_text(path.with_name(f"{path.name}.html"), html_page(title, page))
-
-
-def write_text(path: Path, text: str) -> None:
-    """Write a UTF-8 text file atomically; undecodable bytes of file names are escaped."""
-    with atomic_write(path) as temporary:
-        temporary.write_text(f"{text}\n", encoding="utf-8", errors="backslashreplace")
+    for suffix, text in ("md", "\n\n".join(markdown)), ("html", html_page(title, page)):
+        # undecodable bytes of file names are escaped
+        write_text(path.with_name(f"{path.name}.{suffix}"), f"{text}\n", errors="backslashreplace")
 
 
 def html_page(title: str, parts: Sequence[str]) -> str:

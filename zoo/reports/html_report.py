@@ -6,18 +6,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_count
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
 from registry.framing import unwrap_node
+from registry.io.atomic import write_text
 from registry.io.folders import REPORT, check_output, claim_file
 from registry.runtime.shell import predict_command
-from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score
 from zoo.formatting import format_number
 from zoo.models import locate as locate_module
 from zoo.models.runs import open_run
-from zoo.reports.html_pages import html_image, html_page, html_table, write_text
+from zoo.reports.html_pages import html_image, html_page, html_table
 
 Row = Mapping[str, Any]
 
@@ -156,7 +156,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
             page += [f"<h2>{heading}</h2><p>{explanation}</p>", html_image(image, heading)]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(predict_command(ref))}</pre>"]
     with claim_file(path):
-        write_text(path, html_page(title, page))
+        write_text(path, f"{html_page(title, page)}\n", errors="backslashreplace")
     return path, findings
 
 

@@ -15,13 +15,14 @@ from registry.config.sections import parse_section
 from registry.data.digests import digest_training_data
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
+from registry.io.atomic import write_json
 from registry.io.folders import FileKind, LeftOut, check_output, claim_folder, replace_outputs
 from registry.migrations.folders import read_leaderboard_inputs
 from registry.runtime.progress import write_line
 from zoo.errors import ZooError
 from zoo.evaluation.evaluate import score
 from zoo.formatting import to_json
-from zoo.reports.html_pages import Table, write_tables, write_text
+from zoo.reports.html_pages import Table, write_tables
 from zoo.reports.result_tables import ranking_tables
 
 Rows = list[dict[str, Any]]
@@ -57,8 +58,7 @@ def leaderboard(
             with left_out.trying(ref, announce=False):
                 scores[ref] = score(ref, data=data)
             if ref not in left_out.errors:
-                document = {"of": config_text, "inputs": inputs, "scores": scores}
-                write_text(file, json.dumps(to_json(document), indent=2))
+                write_json(file, to_json({"of": config_text, "inputs": inputs, "scores": scores}))
                 _write_pages(scores, out, f"Models on {data}")
     return scores, {ref: str(error) for ref, error in left_out.errors.items()}
 

@@ -1,6 +1,5 @@
 """The tables and plots of a comparison, and how well label-free scores predict the best run."""
 
-import json
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -12,10 +11,11 @@ from scipy.stats import spearmanr
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.evaluation.results_table import RIDGE_KEY, align_columns, format_notes
+from registry.io.atomic import write_json
 from registry.io.folders import replace_outputs
 from zoo.catalog.overview import describe_best_baseline
 from zoo.formatting import format_number, to_json
-from zoo.reports.html_pages import Table, write_tables, write_text
+from zoo.reports.html_pages import Table, write_tables
 
 Result = Mapping[str, Any]
 
@@ -260,7 +260,7 @@ def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> di
     if all(result.get("timed", True) for result in results):
         title += f" of {minutes:g} minutes"
     write_tables(out / "compare", title, comparison_tables(results, agreement), notes, images)
-    write_text(out / "compare.json", json.dumps(to_json(document), indent=2))
+    write_json(out / "compare.json", to_json(document))
     return document
 
 

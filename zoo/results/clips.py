@@ -111,14 +111,11 @@ def _save(
         write_png(path, image, note=OVERLAY_NOTE)
     elif suffix == ".gif":
         write_gif(path, frames, fps, note=OVERLAY_NOTE)
-    elif suffix in TRANSPARENT_SUFFIXES:
-        times = _find_uneven_times(tracks, fps)
-        options: dict[str, Any] = {"times": times, "transparent": True}
-        write_video(path, frames, fps, pixel_aspect_ratio=aspect, note=OVERLAY_NOTE, **options)
     else:
-        write_video(
-            path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER, note=OVERLAY_NOTE
-        )
+        options: dict[str, Any] = {"quantizer": QUANTIZER}
+        if suffix in TRANSPARENT_SUFFIXES:
+            options = {"times": _find_uneven_times(tracks, fps), "transparent": True}
+        write_video(path, frames, fps, pixel_aspect_ratio=aspect, note=OVERLAY_NOTE, **options)
     return path
 
 

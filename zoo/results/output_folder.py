@@ -10,9 +10,10 @@ from itertools import accumulate, chain, count, takewhile
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
-from components.data.formats.csv_tables import escape_cell, time_decimals
+from components.data.formats.csv_tables import time_decimals
 from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
 from components.data.formats.result_formats import FORMATS, check_formats, write_result
+from components.data.formats.spreadsheet import escape_cell
 from components.data.media.files import recording_name
 from components.data.media.own_results import (
     DRAWN_FILE_SUFFIXES,
@@ -20,8 +21,8 @@ from components.data.media.own_results import (
     TABLE_SUFFIX,
     name_of_drawn,
 )
-from registry.errors import ConfigError
-from registry.io.atomic import atomic_write, find_stale_files
+from registry.errors import ConfigError, list_some
+from registry.io.atomic import atomic_write, find_stale_files, write_text
 from registry.io.folders import (
     CLIP,
     FileKind,
@@ -165,8 +166,7 @@ class OutputFolder:
             check_output(foreign[0], replace(MARKED, suffixes=(foreign[0].suffix,)))
         if foreign:
             folder = copy_aside(self.root, f"{name}_kept", map(self._relative, foreign), move=True)
-            more = f" and {len(foreign) - 1} more" * (len(foreign) > 1)
-            write_line(f"{foreign[0]}{more} may be yours, and is moved to {folder}.")
+            write_line(f"{list_some(foreign, 1)} may be yours, and is moved to {folder}.")
 
     def earlier_formats(self, name: str, earlier: EarlierResult) -> list[str]:
         """Return the formats of an earlier result that can be written again over their files."""
@@ -277,8 +277,7 @@ class OutputFolder:
         if precision == EXACT:
             self._remove_outdated(name + PRECISION_SUFFIX)
             return
-        with atomic_write(self.reserve(name + PRECISION_SUFFIX)) as temporary:
-            temporary.write_text(f"{precision}\n", encoding="utf-8")
+        write_text(self.reserve(name + PRECISION_SUFFIX), f"{precision}\n")
 
     def _possible_tables(self, name: str) -> Iterator[Path]:
         """Yield the paths that any format can give to the results of a name."""

@@ -50,7 +50,7 @@ def check_replaceable(folder: Path) -> None:
         return
     if not folder.is_dir() or folder.samefile("."):
         raise FileExistsError(f"'{folder}' is a file or the current folder. Name a new folder.")
-    if is_png_folder(folder):
+    if (folder / DIGEST_FILE).is_file():  # `write_png_folder` has written it
         if _digest_folder(folder) == (folder / DIGEST_FILE).read_bytes():
             return
         problem = "was edited after it was written"
@@ -58,11 +58,6 @@ def check_replaceable(folder: Path) -> None:
         problem = "holds other files"
     if any(file.name not in IGNORED_FILES for file in folder.iterdir()):
         raise FileExistsError(f"'{folder}' {problem}. Move it away, or write to another place.")
-
-
-def is_png_folder(folder: Path) -> bool:
-    """Return whether `write_png_folder` has written a folder."""
-    return (folder / DIGEST_FILE).is_file()
 
 
 def _digest_folder(folder: Path) -> bytes:

@@ -20,7 +20,7 @@ from components.data.tracking.subjects.find import FILE_FINDER, PREPARE_AGAIN_HI
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.build import build
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_count, list_some
 from registry.findings import Finding, as_finding
 from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
@@ -30,7 +30,6 @@ from registry.runtime.progress import write_line
 from registry.subjects import describe_supervision
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
-from registry.wording import format_count
 from zoo.catalog.config_search import NATIVE_DATASETS
 from zoo.errors import UsageError
 
@@ -307,14 +306,18 @@ def _summarize(prepared: PreparedSet, store: FrameStore, is_own: bool) -> list[s
         lines.append(
             f"labelled frames: {len(store.labelled)}; keypoints: {len(store.keypoint_names)}"
         )
-    lines += _describe_finders(store)
+    # a line for each finder that has found the subject of some clips
+    records = filter(None, map(store.finding, range(len(store.lengths))))
+    counts = Counter(record["finder"].removeprefix("detectors/") for record in records)
+    for name, count in counts.items():
+        lines.append(f"subject finder: {name}, for {format_count(count, 'clip')}")
+    lines += describe_supervision(store.supervision)
     lines += prepared.findings
     if any(finding.values.get("subject_hint") for finding in prepared.findings):
         lines.append(PREPARE_AGAIN_HINT)
     lines += prepared.label_findings
     if sheets := prepared.sheets:
-        more = f" and {len(sheets) - 1} more" if len(sheets) > 1 else ""
-        lines.append(f"check that the pictures show the whole subject: {sheets[0]}{more}")
+        lines.append(f"check that the pictures show the whole subject: {list_some(sheets, 1)}")
     return lines
 
 
@@ -324,14 +327,3 @@ def _digest_masks(folder: Path) -> str:
     names = [file.relative_to(folder).as_posix() for file in files]
     content = ascii([names, digest_files(files)])
     return hashlib.sha256(content.encode()).hexdigest()[:DIGEST_LENGTH]
-
-
-def _describe_finders(store: FrameStore) -> list[str]:
-    """Return a line for each finder that has found the subject of some clips."""
-    findings = filter(None, map(store.finding, range(len(store.lengths))))
-    counts = Counter(finding["finder"].removeprefix("detectors/") for finding in findings)
-    lines = [
-        f"subject finder: {name}, for {format_count(count, 'clip')}"
-        for name, count in counts.items()
-    ]
-    return [*lines, *describe_supervision(store.supervision)]

@@ -51,7 +51,6 @@ def train_recipe(
     *,
     resume: str | None = None,
     launcher: str = "none",
-    device: str | None = None,
     name: str | None = None,
 ) -> list[dict[str, Any]]:
     """Train the parts of a recipe beside ``work_dir``, and write their ensemble there as a run.
@@ -74,7 +73,7 @@ def train_recipe(
         )
     if resume not in (None, "auto"):
         raise ConfigError("--resume: each part of a recipe has its own checkpoint. Name none.")
-    with training_context(work_dir, launcher, device):
+    with training_context(work_dir, launcher, None):
         provenance.check_owner(work_dir, "train", "--work-dir")
         # The record says from what the run was calibrated, which its config.json no longer does.
         is_finished = find_resume_checkpoint(work_dir, resume) and _settings(cfg) in (
@@ -112,9 +111,7 @@ def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path, name: str | None =
         )
     with training_context(work_dir, "none", "cpu"):
         provenance.check_owner(work_dir, "train", "--work-dir")
-        if (work_dir / "last.pth").is_file() and checkpoint.load(work_dir / "last.pth")[
-            "iteration"
-        ]:
+        if (last := work_dir / "last.pth").is_file() and checkpoint.load(last)["iteration"]:
             raise ConfigError(f"{work_dir} holds a run of another config. Give another --work-dir.")
         provenance.update_record(work_dir, command="train")
         weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}

@@ -122,7 +122,9 @@ def plan_runs(
     options: Mapping[str, Any] | None = None,
 ) -> list[SweepRun]:
     """Return the runs of every config with every combination of values and every seed."""
-    values = _list_choices(grid)
+    if not isinstance(grid, Mapping):
+        grid = parse_grid([grid] if isinstance(grid, str) else grid)
+    values = {key: _as_choices(choices) for key, choices in to_plain(grid).items()}
     shared = plain_options(options)
     if repeated := sorted(values.keys() & shared):
         raise ConfigError(f"--grid and --cfg-options both set {repeated[0]}. Leave one out.")
@@ -147,12 +149,6 @@ def plan_runs(
     if len({run.name for run in runs}) < len(runs):
         raise ConfigError("two runs would have the same name. Name each config and value once.")
     return runs
-
-
-def _list_choices(grid: Mapping[str, Any] | Sequence[str]) -> dict[str, Sequence[Any]]:
-    if not isinstance(grid, Mapping):
-        grid = parse_grid([grid] if isinstance(grid, str) else grid)
-    return {key: _as_choices(values) for key, values in to_plain(grid).items()}
 
 
 def _as_choices(values: Any) -> list[Any]:
@@ -368,10 +364,8 @@ def _get_plan(run: SweepRun) -> dict[str, Any]:
 
 
 def _read_first_plan(folders: Sequence[Path]) -> dict[str, Any] | None:
-    for folder in folders:
-        if (file := folder / "plan.json").is_file():
-            return _read_plan(file)
-    return None
+    files = filter(Path.is_file, (folder / "plan.json" for folder in folders))
+    return next(map(_read_plan, files), None)
 
 
 def _measure_step_time(cfg: Mapping[str, Any], run: SweepRun) -> float:

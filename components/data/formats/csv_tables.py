@@ -36,9 +36,6 @@ from components.data.media.files import VIDEO_SUFFIXES, natural_sort_key
 from registry.io.atomic import atomic_write
 from registry.type_aliases import Array, PathLike
 
-__all__ = ["escape_cell", "parse_table", "read_table", "unescape_cell", "write_csv"]
-
-
 _SAVED_NUMBER = re.compile(r"'?(\d+)(?:\.0)?")  # as text in a spreadsheet, or as a float by pandas
 FILLED = "filled"  # the title of a column of 0 and 1, or its end after the keypoint's name
 TIDY_COLUMNS = ["file", "time", "individual", "keypoint", "x", "y", "score"]

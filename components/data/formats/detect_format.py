@@ -86,7 +86,13 @@ def _read(
     if Path(path).is_dir() or suffix == ".pts":
         return read_pts(path)
     if suffix in (".json", ".xml"):
-        return _read_json_or_xml(path)
+        text = read_text(path)
+        if suffix == ".xml":
+            read = read_cvat if is_cvat(text) else read_imglab
+        else:
+            read = read_label_studio if is_label_studio(text) else read_coco
+        del text  # it may take a gigabyte
+        return read(path)
     if suffix in (".npz", ".nwb"):
         return read_npz(path) if suffix == ".npz" else read_nwb(path)
     if suffix in (".h5", ".hdf5"):
@@ -108,16 +114,6 @@ def find_export(path: str | os.PathLike[str]) -> str:
             f"'{path}' has several label files: {', '.join(f.name for f in files)}. Pass one."
         )
     return os.fspath(files[0] if files else path)
-
-
-def _read_json_or_xml(path: str | os.PathLike[str]) -> Labels:
-    text = read_text(path)
-    if Path(path).suffix.lower() == ".xml":
-        read = read_cvat if is_cvat(text) else read_imglab
-    else:
-        read = read_label_studio if is_label_studio(text) else read_coco
-    del text  # it may take a gigabyte
-    return read(path)
 
 
 def hide_stand_ins(labels: Labels, path: str | os.PathLike[str], is_result: bool = False) -> Labels:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import overload
 
 from components.data.formats.spreadsheet import is_image_name
+from registry.errors import list_some
 
 MAX_LISTED_FRAMES = 5
 
@@ -46,7 +47,4 @@ def names_in(media: str | Sequence[str], length: int) -> Sequence[str]:
 
 def list_frames(names: Iterable[str]) -> str:
     """Return the first distinct names, quoted, and how many more there are."""
-    distinct = list(dict.fromkeys(names))
-    listed = ", ".join(f"'{name}'" for name in distinct[:MAX_LISTED_FRAMES])
-    more = len(distinct) - MAX_LISTED_FRAMES
-    return f"{listed} and {more} more" if more > 0 else listed
+    return list_some((f"'{name}'" for name in dict.fromkeys(names)), MAX_LISTED_FRAMES)

@@ -1,7 +1,5 @@
 """Read the XML files of dlib's imglab."""
 
-import os
-
 from components.data.formats.labels import (
     VISIBLE,
     Labels,
@@ -13,9 +11,10 @@ from components.data.formats.text import (
     local_name,
     read_xml,
 )
+from registry.type_aliases import PathLike
 
 
-def read_imglab(path: str | os.PathLike[str]) -> Labels:
+def read_imglab(path: PathLike) -> Labels:
     """Read one instance per box that has parts; pixels count from 0.
 
     Raises:

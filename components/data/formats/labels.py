@@ -7,7 +7,6 @@ a table has only names until they are matched. And it has no flag for a point th
 occluded.
 """
 
-import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -19,7 +18,7 @@ import numpy as np
 from components.data.formats.limits import check_shape
 from components.data.formats.regions import Region, Regions
 from registry.instances import PossibleIdSwitch
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 
 SCORER = "keypoint-zoo"  # the author of a result, in the formats that name one
 MISSING, OCCLUDED, VISIBLE = 0, 1, 2  # COCO's flags
@@ -371,7 +370,7 @@ class NamedPoints(NamedTuple):
 
 
 def from_named_points(
-    path: str | os.PathLike[str],
+    path: PathLike,
     instances: Sequence[NamedPoints],
     order: Iterable[str] = (),
     edges: Iterable[tuple[str, str]] = (),

@@ -1,7 +1,6 @@
 """Read and write Neurodata Without Borders with the extension ndx-pose."""
 
 import math
-import os
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,14 +12,14 @@ import numpy as np
 from components.data.formats.frame_names import names_in
 from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
 from components.data.formats.labels import SCORER, Labels, from_dense, mean_rate, to_scored_points
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 
 CALIBRATED = "calibrated: the probability that a point is shown, and within 5 % of its crop's side"
 INDIVIDUAL = "landmarks of one individual"  # in a description; ": NAME" may follow
 MAX_JITTER_S = 1e-6  # timestamps this close to an even spacing are stored as a rate in NWB
 
 
-def read_nwb(path: str | os.PathLike[str]) -> Labels:
+def read_nwb(path: PathLike) -> Labels:
     """Read each ``PoseEstimation`` as an individual of one recording, with a sample per frame.
 
     Raises:

@@ -5,7 +5,6 @@ Each region is tracked by itself. A zone has a shape too, but only serves to mea
 
 import difflib
 import math
-import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -21,8 +20,8 @@ import yaml
 from components.data.formats.text import read_yaml
 from components.data.media.files import natural_sort_key
 from components.data.media.limits import MAX_FRAME_PIXELS
-from registry.io.atomic import atomic_write
-from registry.type_aliases import Array
+from registry.io.atomic import write_text
+from registry.type_aliases import Array, PathLike
 
 SHAPE_KEYS = {"rectangle": ("left", "top", "right", "bottom"), "circle": ("x", "y", "radius")}
 SHAPES = (*SHAPE_KEYS, "polygon")
@@ -191,7 +190,7 @@ def _paint_outside(image: Array, mask: Array, rim: tuple[Array, ...]) -> Array:
     return cv2.copyTo(image, mask.view(np.uint8), painted)
 
 
-def read_regions(path: str | os.PathLike[str]) -> Regions:
+def read_regions(path: PathLike) -> Regions:
     """Read a file of regions; docs/reference/inputs.md describes it.
 
     Raises:
@@ -228,8 +227,7 @@ def write_regions(path: Path, regions: Regions) -> None:
     text = yaml.safe_dump(
         regions.to_dict(), sort_keys=False, default_flow_style=None, allow_unicode=True
     )
-    with atomic_write(path) as temporary:
-        temporary.write_text(text, encoding="utf-8")
+    write_text(path, text)
 
 
 def parse_regions(content: Any) -> Regions:

@@ -8,7 +8,6 @@ import numpy as np
 
 from components.data.formats.text import read_text
 from components.ops.flip_order import flip_order
-from registry.io.atomic import write_json
 from registry.type_aliases import Array
 
 SKELETON_FILE = "skeleton.json"  # in the folder of a dataset
@@ -39,11 +38,6 @@ def read_skeleton(file: Path) -> Skeleton:
             f"'{file}' is not a list of pairs of names, such as "
             f'[["nose", "tail"]].{reason} Correct or delete it.'
         ) from error
-
-
-def write_skeleton(file: Path, skeleton: Skeleton) -> None:
-    """Write a skeleton atomically."""
-    write_json(file, skeleton, indent=None)
 
 
 def infer_limbs(poses: Array, flip_pairs: Sequence[Sequence[int]]) -> tuple[tuple[int, int], ...]:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache, wraps
+from itertools import batched
 from pathlib import Path
 from typing import Any, cast
 
@@ -29,8 +30,7 @@ def check_images(files: Sequence[Path], left_out: LeftOut) -> None:
         ThreadPoolExecutor(min(count_usable_cores(), MAX_THREADS)) as pool,
         progress_bar(len(files), "checking", "images") as progress,
     ):
-        for start in range(0, len(files), CHUNK_SIZE):
-            chunk = files[start : start + CHUNK_SIZE]
+        for chunk in batched(files, CHUNK_SIZE, strict=False):
             for file, has_passed in zip(chunk, pool.map(_passes_quick_check, chunk)):
                 if not has_passed:
                     with left_out.trying(file, announce=False):

@@ -153,10 +153,8 @@ def _encode_audio(output: OutputContainer, source: Any, start_s: Fraction) -> It
                 time_s = end_s
             end_s = time_s + Fraction(frame.samples, frame.sample_rate)
             if end_s > 0:
-                frame.pts, frame.time_base = (
-                    round(time_s * frame.sample_rate),
-                    Fraction(1, frame.sample_rate),
-                )
+                frame.pts = round(time_s * frame.sample_rate)
+                frame.time_base = Fraction(1, frame.sample_rate)
                 yield from stream.encode(frame)
     yield from stream.encode(None)
 

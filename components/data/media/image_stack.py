@@ -122,8 +122,7 @@ def _list_images(source: Any) -> Any:
 def _scale_alpha(alpha: Array) -> NDArray[np.uint8]:
     """Return an alpha channel in 0 ... 255; floats run to 1, and 16 bits to 65535."""
     opaque = 1 if alpha.dtype.kind == "f" else 65535 if alpha.dtype == np.uint16 else 255
-    scaled: NDArray[np.uint8] = np.rint(255 * np.clip(alpha / opaque, 0, 1)).astype(np.uint8)
-    return scaled
+    return np.rint(255 * np.clip(alpha / opaque, 0, 1)).astype(np.uint8)
 
 
 def _to_array(image: Any, t: int) -> Array:

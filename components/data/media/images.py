@@ -181,8 +181,7 @@ def open_with_pillow(path: Path) -> Image.Image:
     for prefix, parser in _HEADER_PARSERS.items():
         if signature.startswith(prefix):
             return parser(path)
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", Image.DecompressionBombWarning)
+    with warnings.catch_warnings(action="ignore", category=Image.DecompressionBombWarning):
         return Image.open(path)
 
 

@@ -1,10 +1,7 @@
 """Fit an image of any size into the image a model sees, and map points both ways."""
 
-from typing import Any
-
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.grayscale import squeeze_gray
 from components.ops.pixel_coordinates import from_pixel
@@ -48,6 +45,11 @@ def overlaps_image(crop: Crop, size: tuple[int, int]) -> bool:
     """Return whether a crop has a pixel of an image of (width, height), as `fit_image` needs."""
     left, top, width, height = crop
     return max(left, 0) < min(left + width, size[0]) and max(top, 0) < min(top + height, size[1])
+
+
+def cut_window(image: Array, window: Crop, size: ImageSize) -> Array:
+    """Return a window of an image at this size, with the edge repeated beyond the image."""
+    return fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
 
 
 def fit_image(
@@ -162,7 +164,7 @@ def source_window(size: tuple[int, int], fit: str, crop: Crop | None, aspect: fl
     return left + (w - width) // 2, top + (h - height) // 2, width, height
 
 
-def resize_by_halving(image: NDArray[Any], width: int, height: int) -> NDArray[Any]:
+def resize_by_halving(image: Array, width: int, height: int) -> Array:
     """Resize an image (H, W, 3); a large reduction averages its pixels, far faster than by area."""
     while image.shape[1] >= 2 * width and image.shape[0] >= 2 * height:
         half = image.shape[1] // 2, image.shape[0] // 2

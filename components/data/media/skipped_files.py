@@ -7,6 +7,7 @@ from pathlib import Path
 
 from components.data.media.files import is_video, natural_sort_key
 from components.data.media.own_results import is_own_result
+from registry.errors import list_some
 from registry.runtime.progress import write_line
 
 MAX_LISTED_FILES = 20  # in one note
@@ -90,6 +91,5 @@ def _has_files(folder: Path) -> bool:
 
 
 def _list(paths: Sequence[Path], kind: str) -> str:
-    first = sorted(paths, key=natural_sort_key)[:MAX_LISTED_FILES]
-    listing = ", ".join(f"'{path}'" for path in first)
-    return listing + f" and {len(paths) - len(first)} more {kind}" * (len(paths) > len(first))
+    quoted = (f"'{path}'" for path in sorted(paths, key=natural_sort_key))
+    return list_some(quoted, MAX_LISTED_FILES, kind)

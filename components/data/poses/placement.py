@@ -44,10 +44,8 @@ class RandomBox:
         rng = np.random.default_rng(self.seed)
         low, high = xy.min(axis=1, keepdims=True), xy.max(axis=1, keepdims=True)
         reference_xy = xy[:, self.reference]
-        ref_low, ref_high = (
-            reference_xy.min(axis=1, keepdims=True),
-            reference_xy.max(axis=1, keepdims=True),
-        )
+        ref_low = reference_xy.min(axis=1, keepdims=True)
+        ref_high = reference_xy.max(axis=1, keepdims=True)
         ref_length = (
             np.linalg.norm(ref_high - ref_low, axis=-1)
             if len(self.reference) == 2

@@ -7,6 +7,7 @@ from itertools import compress
 import numpy as np
 
 from components.data.formats.labels import Labels
+from registry.errors import list_some
 from registry.findings import Finding
 from registry.runtime import shell
 from registry.type_aliases import Array
@@ -15,7 +16,6 @@ MAX_UNSURE_SHARE = 0.9  # a keypoint that is unsure more often would leave next 
 MIN_KEPT_SHARE = 0.5  # of the poses; below it, fewer keypoints are suggested
 MIN_PERCENT_SCORE = 10  # scores that go beyond it are percentages
 MIN_PAIRED_SHARE = 0.5  # of the usable keypoints; seen from the side, few pairs are whole
-MAX_NAMED = 3
 
 
 def normalize_scores(labels: Labels) -> Labels:
@@ -92,8 +92,7 @@ def select_poses(
 def _name_commonest(faults: Array, names: Sequence[str]) -> str:
     counts = faults.sum(axis=0)
     order = np.argsort(-counts, kind="stable")[: np.count_nonzero(counts)]
-    text = ", ".join(f"{names[k]} in {counts[k]}" for k in order[:MAX_NAMED])
-    return text + f" and {len(order) - MAX_NAMED} more keypoints" * (len(order) > MAX_NAMED)
+    return list_some((f"{names[k]} in {counts[k]}" for k in order), noun="keypoints")
 
 
 def _suggest_keypoints(

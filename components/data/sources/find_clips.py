@@ -118,7 +118,8 @@ def _walk(
     clips: list[Recording] = []
     others = []
     for folder, subfolders, files in os.walk(root, followlinks=True):
-        results = [] if takes_results else _list_results(Path(folder), subfolders, files)
+        names = [] if takes_results else [*subfolders, *filter(may_be_own_file, files)]
+        results = [name for name in names if name[0] != "." and is_own_result(Path(folder, name))]
         others += [Path(folder, name) for name in results]
         wanted = {name for name in (*subfolders, *files) if name[0] != "."}.difference(results)
         subfolders[:] = [name for name in subfolders if name in wanted]
@@ -140,18 +141,12 @@ def _walk(
     return clips, others
 
 
-def _list_results(folder: Path, subfolders: Sequence[str], files: Sequence[str]) -> list[str]:
-    names = [*subfolders, *filter(may_be_own_file, files)]
-    return [name for name in names if name[0] != "." and is_own_result(folder / name)]
-
-
 def _is_recording(path: Path, examine_content: bool) -> bool:
     if is_video(path):
         return True
-    if not examine_content or path.suffix.lower() in NOT_RECORDING_SUFFIXES or not path.is_file():
-        return False
-    with contextlib.suppress(OSError):
-        return has_video_signature(path)
+    if examine_content and path.suffix.lower() not in NOT_RECORDING_SUFFIXES and path.is_file():
+        with contextlib.suppress(OSError):
+            return has_video_signature(path)
     return False
 
 

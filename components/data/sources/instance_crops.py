@@ -8,10 +8,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.labels import Labels
 from components.data.media.boxes import squares_around
@@ -21,6 +19,7 @@ from components.data.media.images import image_size
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import NoFrameError, RecordingFrames, match_frames
 from registry.raw import RawClip
+from registry.type_aliases import Array
 
 INSTANCE_CLIPS = "/instances/"  # in the names of clips with further animals of a recording
 BLOCK = 500  # objects in a clip: as much as is lost if the preparation is killed
@@ -29,7 +28,7 @@ SAMPLE_IMAGES = 100  # how many are looked for, to tell whether a folder has the
 POINT_BOX = 64  # side in pixels of the crop around instances that have no extent
 
 
-def instance_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
+def instance_boxes(xy: Array, scale: float) -> Array:
     """Return squares of one size, centred on instances that have at least one keypoint each.
 
     Shapes: xy (T, J, 2), NaN where missing -> (T, 4) left, top, width, height.
@@ -121,7 +120,7 @@ def _find_images(
     return []
 
 
-def _own_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
+def _own_boxes(xy: Array, scale: float) -> Array:
     """Return a square (T, 4) around each instance; one without extent gets the median size."""
     boxes = squares_around(xy, scale)
     is_point = boxes[:, 2] < 1

@@ -112,5 +112,4 @@ def _is_resized(stated: Size, actual: Size) -> bool:
 
 
 def _resize(xy: Array, stated: Size, actual: Size) -> Array:
-    resized: Array = (xy + 0.5) * np.divide(actual, stated) - 0.5
-    return resized
+    return (xy + 0.5) * np.divide(actual, stated) - 0.5

@@ -1,7 +1,6 @@
 """Datasets that are read as they are distributed: nothing is converted."""
 
 import contextlib
-import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -13,6 +12,7 @@ from registry.build import build
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
 from registry.raw import About
+from registry.type_aliases import PathLike
 
 ABOUT = {
     "bbc_pose": About(
@@ -54,12 +54,12 @@ SPLITS: dict[str, list[dict[str, Any]]] = {  # dataset arguments of each split
 NUM_CHECKED = 200  # items of a split; a release has up to a million, often on a network share
 
 
-def is_native_dataset(folder: str | os.PathLike[str]) -> bool:
+def is_native_dataset(folder: PathLike) -> bool:
     """Return whether a folder, by its name, holds one of these datasets."""
     return Path(folder).name in SPLITS and Path(folder).is_dir()
 
 
-def check_native_dataset(folder: str | os.PathLike[str], name: str | None = None) -> list[str]:
+def check_native_dataset(folder: PathLike, name: str | None = None) -> list[str]:
     """Read a few items of each split of a dataset; return a line about each.
 
     Args:
@@ -84,9 +84,7 @@ def check_native_dataset(folder: str | os.PathLike[str], name: str | None = None
     return lines
 
 
-def link_native_dataset(
-    name: str, raw: str | os.PathLike[str], out: str | os.PathLike[str]
-) -> list[str]:
+def link_native_dataset(name: str, raw: PathLike, out: PathLike) -> list[str]:
     """Check a dataset, and make ``out`` a link to it.
 
     Raises:

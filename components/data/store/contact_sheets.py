@@ -16,8 +16,8 @@ from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks, write_names
 from components.visualization.text import title_strip
+from registry.errors import format_count
 from registry.subjects import UNKNOWN
-from registry.wording import format_count
 
 NUM_COLUMNS, NUM_ROWS = 8, 4
 TILE_SIZE = 128  # pixels
@@ -54,13 +54,6 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
         paths.append(Path(root, "sheets", f"{stem}_{clip}.png" if is_taken else f"{stem}.png"))
         write_png(paths[-1], np.vstack([title, *rows]))
     return paths
-
-
-def draw_outline(image: np.ndarray, mask: np.ndarray) -> np.ndarray:
-    """Return an image (H, W, 3) uint8 with a line around its mask (H, W), from 0 to 1."""
-    inside = (mask >= 0.5).astype(np.uint8)
-    is_outline = cv2.dilate(inside, np.ones((3, 3), np.uint8)) > inside
-    return np.where(is_outline[..., None], np.array(OUTLINE_COLOUR, np.uint8), image)
 
 
 def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
@@ -101,7 +94,9 @@ def _draw_tile(store: FrameStore, clip: int, t: int) -> np.ndarray:
     left, top = (TILE_SIZE - width) // 2, (TILE_SIZE - height) // 2
     image = cv2.resize(store.image(clip, t), (width, height), interpolation=cv2.INTER_AREA)
     if (mask := store.subject_mask(clip, t, (height, width))) is not None:
-        image = draw_outline(image, mask)
+        inside = (mask >= 0.5).astype(np.uint8)  # it gets a line around it
+        is_outline = cv2.dilate(inside, np.ones((3, 3), np.uint8)) > inside
+        image = np.where(is_outline[..., None], np.array(OUTLINE_COLOUR, np.uint8), image)
     tile = _blank_tile()
     tile[top : top + height, left : left + width] = image
     xy, annotated = store.points(clip, t)

@@ -26,7 +26,6 @@ this one, in pixels of the original image.
 
 import contextlib
 import json
-import os
 import sqlite3
 from pathlib import Path
 from typing import Any
@@ -37,7 +36,7 @@ from components.data.formats.labels import MISSING
 from registry.migrations.sets import migrate_about
 from registry.roles import READERS
 from registry.runtime import shell
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 
 STORE_FILE = "frames.sqlite"
 FORMAT_VERSION = 1
@@ -67,12 +66,12 @@ CREATE INDEX skipped_name ON skipped (name);
 """
 
 
-def is_prepared(root: str | os.PathLike[str]) -> bool:
+def is_prepared(root: PathLike) -> bool:
     """Return whether a folder is a prepared set, complete or not."""
     return Path(root, STORE_FILE).is_file()
 
 
-def prepare_hint(root: str | os.PathLike[str]) -> str:
+def prepare_hint(root: PathLike) -> str:
     """Return the command that prepares a missing set; '' if its name is not that of a reader."""
     name = Path(root).name
     if f"readers/{name}" not in READERS.names():
@@ -122,7 +121,7 @@ def can_lock(file: Path, statement: str) -> bool:
     return True
 
 
-def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
+def connect(root: PathLike) -> sqlite3.Connection:
     """Open a prepared set for reading; one connection per process.
 
     Raises:

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.grayscale import squeeze_gray
-from components.data.media.resize import Crop, fit_image, source_window
+from components.data.media.resize import Crop, cut_window, source_window
 from components.data.sources.find_clips import RecordedClip
 from components.data.store.database import open_database
 from components.data.store.subject_tables import encode_subject
@@ -175,11 +175,6 @@ def encode_crop(image: NDArray[np.uint8], window: Crop, size: int, suffix: str) 
         ValueError: the window lies outside the frame.
     """
     return _encode_image(cut_window(image, window, size), suffix)
-
-
-def cut_window(image: NDArray[np.uint8], window: Crop, size: int) -> NDArray[np.uint8]:
-    """Return the square of `encode_crop` before its compression."""
-    return fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
 
 
 def _encode_image(image: Any, suffix: str) -> bytes:

@@ -57,8 +57,7 @@ class _Instances:
 
     @property
     def placed(self) -> Array:
-        placed: Array = np.isfinite(self.xy[..., 0])
-        return placed
+        return np.isfinite(self.xy[..., 0])
 
     def frames(self) -> str:
         store = self.store
@@ -213,9 +212,8 @@ def _subject_masks(
     try:
         if len(images) == len(sample):
             return _foreground(map(read_frame, images)), whole, size
-        if (windows == windows[0]).all() and (
-            store.has_whole_frames or (windows[0, 2:] >= size).all()
-        ):
+        is_fixed = (windows == windows[0]).all()
+        if is_fixed and (store.has_whole_frames or (windows[0, 2:] >= size).all()):
             small = FrameStore(store.root, GRID, cache=False)
             return _foreground(small.image(*view) for view in views), windows[0], size
     except OSError:
@@ -369,7 +367,7 @@ def _find_copied_frames(labels: _Instances) -> Iterator[Finding]:
             "the same picture is labelled more than once, as {frames}. Remove the duplicates, or "
             "the measured error is too low."
         )
-        yield (Finding("copied_frames", message, "note", frames=labels[rows].frames()))
+        yield Finding("copied_frames", message, "note", frames=labels[rows].frames())
 
 
 def _check_crops(labels: _Instances, remedy: str) -> Iterator[Finding]:

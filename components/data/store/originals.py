@@ -12,9 +12,9 @@ import numpy as np
 
 from components.data.media.files import IMAGE_SUFFIXES
 from components.data.media.images import read_frame
-from components.data.media.resize import Crop
+from components.data.media.resize import Crop, cut_window
 from components.data.media.video import VideoReader
-from components.data.store.encode import JPEG_OPTIONS, cut_window
+from components.data.store.encode import JPEG_OPTIONS
 from components.data.tracking.motion.background import Background
 from registry.type_aliases import Array
 
@@ -142,5 +142,4 @@ def _difference(image: Array, stored: Array) -> Array:
 
 
 def _changed(image: Array, stored: Array) -> Array:
-    changed: Array = cv2.blur(_difference(image, stored), (3, 3)).max(axis=2) >= MATCH_THRESHOLD
-    return changed
+    return cv2.blur(_difference(image, stored), (3, 3)).max(axis=2) >= MATCH_THRESHOLD

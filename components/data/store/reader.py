@@ -12,7 +12,7 @@ from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
+from numpy.typing import ArrayLike, NDArray
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, make_labels
@@ -234,7 +234,7 @@ class FrameStore:
     def describe_framing(self) -> Framing:
         """Return `describe_fit`, the finder, the subject, and the background of any originals."""
         record = self.describe_fit()
-        views = self.locate(np.array(sample_indices(int(self.lengths.sum()))))
+        views = self.locate(sample_indices(int(self.lengths.sum())))
         files = (self.source_image(*view) for view in views)
         recordings = [Path(self.file(clip)) for clip in dict(views)]
         videos = [file for file in recordings if file.is_file() and is_video(file)]
@@ -296,9 +296,9 @@ class FrameStore:
         texts = dict(self._query(f"SELECT number, {column} FROM clips"))
         return [texts[number] or "" for number in self._clips["number"].tolist()]
 
-    def locate(self, positions: Array) -> list[tuple[int, int]]:
+    def locate(self, positions: ArrayLike) -> list[tuple[int, int]]:
         """Return the clip and the frame in it of each position among the frames of all clips."""
-        ends = np.cumsum(self.lengths)
+        positions, ends = np.asarray(positions, int), np.cumsum(self.lengths)
         clips = np.searchsorted(ends, positions, side="right")
         return list(zip(clips.tolist(), (positions - (ends - self.lengths)[clips]).tolist()))
 
@@ -337,8 +337,7 @@ class FrameStore:
 
     def checksum(self, clip: int, t: int) -> int | None:
         """Return the CRC-32 of a stored image; None in a set of poses."""
-        checksum: int | None = self._frame_row("checksum", clip, t)[0]
-        return checksum
+        return self._frame_row("checksum", clip, t)[0]
 
     def frame_names(self, clip: int) -> list[str]:
         """Return `frame_name` for all frames of a clip."""
@@ -570,8 +569,7 @@ class FrameStore:
                 parse_points(points)[None] if points else np.empty((0, len(self.keypoint_names), 2))
             )
         xy = to_normalized(xy, fit_affine((0, 0), crop=tuple(window)))
-        instances: Array = xy[np.isfinite(xy).any(axis=(1, 2))]
-        return instances
+        return xy[np.isfinite(xy).any(axis=(1, 2))]
 
     def points(self, clip: int, t: int) -> tuple[Array, Array]:
         """Return the keypoints of a frame (J, 2) and which of them are annotated (J,).
@@ -601,8 +599,7 @@ class FrameStore:
         clip = np.searchsorted(self._clips["first"], numbers, side="right") - 1
         inside = (clip >= 0) & (numbers < (self._clips["first"] + self.lengths)[clip])
         offset = numbers - self._clips["first"][clip]
-        positions: Array = (ends[clip] - self.lengths[clip] + offset)[inside]
-        return positions
+        return (ends[clip] - self.lengths[clip] + offset)[inside]
 
 
 def _name_by_track(labels: Labels, tracks: set[str]) -> Labels:

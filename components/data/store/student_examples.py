@@ -9,8 +9,7 @@ import cv2
 import numpy as np
 
 from components.data.media.images import read_frame
-from components.data.media.resize import fit_affine, fit_image, to_pixels
-from components.data.store.encode import cut_window
+from components.data.media.resize import cut_window, fit_affine, fit_image, to_pixels
 from components.data.store.reader import FrameStore
 from components.data.tracking.motion.keyframe_choice import FrameId
 from components.data.tracking.students.examples import Example, make_example

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.csv_tables import escape_cell, unescape_cell
+from components.data.formats.spreadsheet import escape_cell, unescape_cell
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.store.reader import FrameStore
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_text
 from registry.type_aliases import Array
 
 SUSPECTS_FILE = "suspect_labels.csv"  # in the folder of a fit
@@ -121,8 +121,7 @@ def write_suspects(folder: Path, suspects: Sequence[SuspectLabel]) -> None:
     writer.writerow(field.name for field in fields(SuspectLabel))
     for suspect in suspects:
         writer.writerow(escape_cell(v) if isinstance(v, str) else v for v in astuple(suspect))
-    with atomic_write(folder / SUSPECTS_FILE) as temporary:
-        temporary.write_text(text.getvalue(), encoding="utf-8", errors="surrogateescape")
+    write_text(folder / SUSPECTS_FILE, text.getvalue(), errors="surrogateescape")
 
 
 def read_suspects(folder: Path) -> list[SuspectLabel]:

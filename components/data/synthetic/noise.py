@@ -23,8 +23,7 @@ def random_direction(rng: Rng) -> complex:
 
 def random_tint(rng: Rng, strength: float) -> Array:
     """Return factors (3,) float32 around 1 for red, green and blue."""
-    tint: Array = np.exp(strength * rng.standard_normal(3, np.float32))
-    return tint
+    return np.exp(strength * rng.standard_normal(3, np.float32))
 
 
 def smooth_noise(rng: Rng, shape: tuple[int, ...], cell: float, cell_x: float = 0.0) -> Array:

@@ -121,10 +121,8 @@ def paint_bone(
     if bone.joint.startswith("right_"):
         base, pattern_colour, pattern = base * 0.4, base, bands
     elif bone.joint.startswith("left_"):
-        pattern_colour, pattern = (
-            base * 0.4,
-            np.broadcast_to(np.abs(v) < radius * 0.25, bands.shape),
-        )
+        pattern_colour = base * 0.4
+        pattern = np.broadcast_to(np.abs(v) < radius * 0.25, bands.shape)
     else:  # stripes across, stripes along or checks; a face is plain
         pattern_colour = base if eyes else base * 0.6 + 0.15
         pattern = (bands, columns, bands ^ columns)[style]

@@ -233,7 +233,9 @@ class PersonSearch(PoseSearch):
         squares = map(Square, found.centers, found.sides.tolist())
         ratings = np.where(found.scores < SURE_DETECTION_SCORE, MIN_UNAIDED_RATING, self.min_rating)
         # People who stand close together all get low scores.
-        least = min(SURE_DETECTION_SCORE, COMPANION_SCORE_RATIO * found.scores.max(initial=0))
+        least = min(
+            SURE_DETECTION_SCORE, COMPANION_SCORE_RATIO * float(found.scores.max(initial=0))
+        )
         rows = zip(squares, ratings.tolist(), (found.scores < least).tolist())
         return [Proposal(square, rating, is_faint=is_faint) for square, rating, is_faint in rows]
 

@@ -11,10 +11,9 @@ from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
 from components.layers.pretrained.transformers_backbone import TransformersBackbone, model_file
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError, MissingWeightsError, did_you_mean
 from registry.image_size import ImageSize
-from registry.io.downloads import MissingWeightsError, call_with_timeout, hub_file
-from registry.io.external_weights import read_weights
+from registry.io.downloads import call_with_timeout, hub_file, read_weights
 from registry.io.hub_models import split_revision
 from registry.legacy_weights import is_legacy_file
 
@@ -183,7 +182,7 @@ def _read_state_dict(path: Path) -> dict[str, Tensor]:
             content = read_weights(path)
             nested = next(filter(None, map(content.get, STATE_DICT_KEYS)), content)
             return dict(timm.models.clean_state_dict(nested))
-        state: dict[str, Tensor] = timm.models.load_state_dict(str(path), weights_only=True)
+        return timm.models.load_state_dict(str(path), weights_only=True)
     except MemoryError, OSError:
         raise
     except Exception as error:  # of safetensors, pickle or torch, whose advice is to load unsafely
@@ -191,7 +190,6 @@ def _read_state_dict(path: Path) -> dict[str, Tensor]:
             f"cannot read '{path}' ({type(error).__name__}): it is damaged, or holds more than "
             "tensors. Download it again, as .safetensors if possible."
         ) from error
-    return state
 
 
 def _rename_dinov2(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
@@ -270,10 +268,7 @@ def _create_model(name: str, layers: Sequence[int] | None, options: dict[str, An
     try:
         if layers is None:
             # the getter returns (B, C, h, w) for every architecture and keeps the model's names
-            model: nn.Module = timm.create_model(
-                name, features_only=True, feature_cls="getter", **options
-            )
-            return model
+            return timm.create_model(name, features_only=True, feature_cls="getter", **options)
         model = _create_whole_model(name, options)
     except TypeError as error:
         raise ConfigError(
@@ -288,12 +283,11 @@ def _create_whole_model(name: str, options: dict[str, Any]) -> nn.Module:
     import timm
 
     try:
-        model: nn.Module = timm.create_model(name, pretrained_strict=False, **options)
+        return timm.create_model(name, pretrained_strict=False, **options)
     except TypeError as error:
         if "pretrained_strict" not in str(error):  # MobileNets and EfficientNets set it themselves
             raise
-        model = timm.create_model(name, **options)
-    return model
+        return timm.create_model(name, **options)
 
 
 class _SkipRandomInit(TorchFunctionMode):
@@ -328,7 +322,6 @@ class _Intermediates(nn.Module):
         return list(self._channels)
 
     def forward(self, image: Tensor) -> list[Tensor]:
-        maps: list[Tensor] = self.model.forward_intermediates(
+        return self.model.forward_intermediates(
             image, self.layers, norm=True, stop_early=True, intermediates_only=True
         )
-        return maps

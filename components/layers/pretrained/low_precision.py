@@ -115,8 +115,7 @@ def _observe(backbone: nn.Module, image: Tensor) -> tuple[list[Tensor], dict[nn.
 
     def record(layer: nn.Module, x: Tensor) -> Tensor:
         ranges[layer] = x.reshape(-1, x.shape[-1]).abs().amax(dim=0)
-        output: Tensor = layer(x)
-        return output
+        return layer(x)
 
     def watch(layer: nn.Module) -> nn.Module | None:
         return with_forward(layer, partial(record, layer)) if type(layer) is nn.Linear else None
@@ -201,8 +200,7 @@ def quantize_block(block: Any, input_ranges: dict[nn.Module, Tensor]) -> nn.Modu
     if type(mlp.act) is nn.GELU:
         forwards[mlp.act] = partial(torch.ops.aten.gelu_.default, approximate=mlp.act.approximate)
     copies = {layer: with_forward(layer, forward) for layer, forward in forwards.items()}
-    converted: nn.Module = replace_modules(block, copies.get)
-    return converted
+    return replace_modules(block, copies.get)
 
 
 def _after_norm(norm: nn.LayerNorm, layer: nn.Linear, ranges: Tensor) -> dict[nn.Module, Any]:

@@ -14,9 +14,9 @@ from components.layers.pretrained.feature_stages import (
     PROBE_SIZE,
     FeatureStages,
 )
-from registry.errors import ConfigError, format_error
+from registry.errors import ConfigError, MissingWeightsError, format_error
 from registry.findings import Finding, warn
-from registry.io.downloads import MissingWeightsError, hub_file
+from registry.io.downloads import hub_file
 from registry.io.hub_models import split_revision
 
 # plain vision transformers, for which the library has no backbone class

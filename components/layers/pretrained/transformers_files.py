@@ -12,8 +12,8 @@ from torch import Tensor
 
 from components.layers.pretrained.backbone import HUB_FILENAME, parse_hub_weights
 from components.layers.pretrained.feature_stages import IMAGENET_NORMALIZATION
-from registry.errors import ConfigError, as_run_error, format_error
-from registry.io.downloads import MissingWeightsError, hub_file
+from registry.errors import ConfigError, MissingWeightsError, as_run_error, format_error
+from registry.io.downloads import hub_file
 from registry.type_aliases import Array
 
 CONFIG_FILE = "config.json"

@@ -9,9 +9,8 @@ import torch
 from safetensors import safe_open
 from torch import Tensor
 
-from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError, torchvision_state_dict
-from registry.io.external_weights import read_weights
+from registry.errors import ConfigError, MissingWeightsError
+from registry.io.downloads import read_weights, torchvision_state_dict
 
 Backbone = Literal["vgg16", "vgg19"]
 Weights = dict[str, tuple[Tensor, Tensor]]
@@ -73,7 +72,12 @@ def load_weights(
 
 def _read_pretrained(source: Path | str, convs: Sequence[str], backbone: Backbone) -> Weights:
     if source == "torchvision":
-        return _from_state_dict(_download(backbone), convs, "torchvision", backbone)
+        from torchvision.models import get_model_weights
+
+        state = torchvision_state_dict(
+            get_model_weights(backbone)["IMAGENET1K_V1"], backbone.upper()
+        )
+        return _from_state_dict(state, convs, "torchvision", backbone)
     assert isinstance(source, Path)
     if not source.is_file():
         raise MissingWeightsError(
@@ -90,13 +94,6 @@ def _read_pretrained(source: Path | str, convs: Sequence[str], backbone: Backbon
     else:
         state = read_weights(source)
     return _from_state_dict(state, convs, str(source), backbone)
-
-
-def _download(backbone: Backbone) -> dict[str, Tensor]:
-    from torchvision.models import get_model_weights
-
-    weights = get_model_weights(backbone)["IMAGENET1K_V1"]
-    return torchvision_state_dict(weights, backbone.upper())
 
 
 def _from_state_dict(

@@ -116,9 +116,8 @@ class _BlockTransform:
 
     def apply(self, pixels: Tensor) -> Tensor:
         """Return their transforms (36, N, C), given all maps (B, H, W, C)."""
-        return self.vertical(self.horizontal(pixels[self.index])).view(
-            PATCH_SIZE**2, -1, pixels.shape[-1]
-        )
+        transformed = self.vertical(self.horizontal(pixels[self.index]))
+        return transformed.view(PATCH_SIZE**2, -1, pixels.shape[-1])
 
     def apply_transposed(self, transformed: Tensor) -> Tensor:
         """Apply the transposed transform: from (36, N, C) to the maps at ``index``."""

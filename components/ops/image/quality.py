@@ -49,9 +49,8 @@ def ssim_terms(x: Tensor, y: Tensor) -> tuple[Tensor, Tensor]:
     mean_x, mean_y, xx, yy, xy = local_moments.chunk(5, dim=1)
     c1, c2 = 0.01**2, 0.03**2
     luminance = (2 * mean_x * mean_y + c1) / (mean_x * mean_x + mean_y * mean_y + c1)
-    structure = (2 * (xy - mean_x * mean_y) + c2) / (
-        xx - mean_x * mean_x + yy - mean_y * mean_y + c2
-    )
+    variances = xx - mean_x * mean_x + yy - mean_y * mean_y
+    structure = (2 * (xy - mean_x * mean_y) + c2) / (variances + c2)
     return luminance, structure
 
 

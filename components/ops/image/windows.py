@@ -64,10 +64,8 @@ def cut(image: Tensor, window: Tensor, size: int) -> Tensor:
         )
         if min(lengths):
             part = torch.cat((half.diag(), (corner - 1 + half)[:, None]), dim=1)
-            image, window = (
-                F.avg_pool2d(image[..., rows, columns], factor),
-                compose(invert(part), window),
-            )
+            image = F.avg_pool2d(image[..., rows, columns], factor)
+            window = compose(invert(part), window)
     return warp(image, apply(window, plane(size, size, like=window))[None], padding="border")
 
 

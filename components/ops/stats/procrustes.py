@@ -12,8 +12,7 @@ MAX_UPRIGHT_ANGLE = 0.3  # radians by which an upright pose may be rotated to fi
 
 def to_complex(poses: Array) -> Array:
     """Convert (..., 2) to complex (...); NaN stays NaN."""
-    points: Array = poses[..., 0] + 1j * poses[..., 1]
-    return points
+    return poses[..., 0] + 1j * poses[..., 1]
 
 
 def align_all(targets: Array, poses: Array, *, upright: bool = False) -> Array:
@@ -38,8 +37,7 @@ def align_all(targets: Array, poses: Array, *, upright: bool = False) -> Array:
         angle = angle.clip(-MAX_UPRIGHT_ANGLE, MAX_UPRIGHT_ANGLE)
     # the ratio of sizes: least squares would shrink a pose that fits badly to a dot
     sizes = [np.linalg.norm(each, axis=-1, keepdims=True) + 1e-6 for each in (a, b)]
-    aligned: Array = sizes[0] / sizes[1] * np.exp(1j * angle) * (pose - pose_centre) + target_centre
-    return aligned
+    return sizes[0] / sizes[1] * np.exp(1j * angle) * (pose - pose_centre) + target_centre
 
 
 def mean_squared_distance(targets: Array, aligned: Array) -> Array:

@@ -10,6 +10,7 @@ from numpy.typing import NDArray
 from components.ops.stats.aggregate import clip_name
 
 Array = NDArray[Any]
+
 PENALTIES = 10.0 ** np.arange(-6, 4.01, 1 / 3)  # times the mean row's sum of squares
 MAX_ERROR_RATIO = 1.5  # the equivariant fit is used below this multiple of the linear fit's error
 MIN_FOLDS = 5  # cross-validation groups when choosing a penalty
@@ -67,7 +68,7 @@ def cross_validation_groups(names: Sequence[str]) -> Array:
 
 
 def fix_swapped_labels(
-    x: Array, truth: Array, order: Sequence[int], *, in_place: bool = False, shift: float = 0.0
+    x: Array, truth: Array, order: Sequence[int], *, shift: float = 0.0
 ) -> tuple[Array, Array]:
     """Swap left and right labels where that improves a linear fit, and find outliers.
 
@@ -77,15 +78,13 @@ def fix_swapped_labels(
 
     Args:
         x: (F, P), the features of the least-squares fit.
-        truth: (F, J, 2), every keypoint known.
+        truth: (F, J, 2), every keypoint known. It is changed in place, to save memory.
         order: of the keypoints with left and right exchanged.
-        in_place: change ``truth`` itself, to save memory.
         shift: is added to the labels for the fit, which moves its origin.
 
     Returns:
         The labels (F, J, 2), and the inlier mask (F,).
     """
-    truth = truth if in_place else truth.copy()
     blocks = row_blocks(len(x))
     error = np.empty(len(x))
     for _ in range(MAX_SWAP_ROUNDS):

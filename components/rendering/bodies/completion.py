@@ -43,9 +43,8 @@ def complete_pose(joints: Landmarks, parts: Mapping[str, Tensor]) -> Landmarks:
     shapes = parts["shapes"].detach().sigmoid().square()
     heatmaps = shapes + MIN_AREA / shapes[0, 0].numel()
     heatmaps = heatmaps / heatmaps.sum(dim=(2, 3), keepdim=True)
-    centers = heatmaps.flatten(2) @ plane(shapes.shape[2], shapes.shape[3], like=shapes).flatten(
-        0, 1
-    )
+    cells = plane(shapes.shape[2], shapes.shape[3], like=shapes).flatten(0, 1)
+    centers = heatmaps.flatten(2) @ cells
     confidence = need(joints, "score").clamp_min(2 * MIN_SHOWN_SCORE)
     score = torch.where(parts["inside"] > 0, confidence, MIN_SCORE)
     xy, confidence = _guess_elbows(joints.xy, confidence, centers)

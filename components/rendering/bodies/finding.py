@@ -83,7 +83,8 @@ class PersonFinder:
 
     def look_at_whole(self, picture: Tensor) -> Landmarks:
         """Return whatever pose the picture gives as one crop."""
-        return self._look_at(picture, _cover(picture))
+        half = get_half_size(picture)
+        return self._look_at(picture, _to_window(0 * half, 2 * half.max(), half))
 
     def _look_at(self, picture: Tensor, window: Tensor) -> Landmarks:
         found = self._look(windows.cut(picture, window, self._size))
@@ -121,11 +122,6 @@ def _fit_window(pose: Landmarks) -> Tensor:
             points.append(above[None])
     low, high = torch.cat(points).clamp(-half, half).aminmax(dim=0)
     return _to_window((low + high) / 2, (high - low).max() / FILLED_SHARE, half)
-
-
-def _cover(picture: Tensor) -> Tensor:
-    half = get_half_size(picture)
-    return _to_window(0 * half, 2 * half.max(), half)
 
 
 def _to_window(center: Tensor, side: Tensor, half: Tensor) -> Tensor:

@@ -67,9 +67,8 @@ def fit_map(
         optimizer.add_param_group({"params": [affine], "lr": 0.015})
         schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, steps)
         for _ in range(steps):
-            bend = torch.stack([F.interpolate(each, side, mode="bicubic") for each in levels]).sum(
-                0
-            )
+            enlarged = [F.interpolate(each, side, mode="bicubic") for each in levels]
+            bend = torch.stack(enlarged).sum(dim=0)
             shifts = pixels @ affine[:, :2].T + affine[:, 2] + bend.movedim(1, -1)
             moved = F.normalize(warp(second, pixels + shifts, padding="border"), dim=1)
             penalty = bend.diff(dim=2).square().mean() + bend.diff(dim=3).square().mean()

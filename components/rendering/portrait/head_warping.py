@@ -81,9 +81,8 @@ class HeadWarper:
 
     def _move(self, motion: Tensor, flow: Tensor, paint: Tensor) -> Tensor:
         """Return the colours and the opacity (1, 4, h, w) of the person in the box."""
-        rest = torch.lerp(self._places, windows.apply(motion, self._places), self._motion_weight)[
-            None
-        ]
+        targets = windows.apply(motion, self._places)
+        rest = torch.lerp(self._places, targets, self._motion_weight)[None]
         maps = warp(torch.cat((flow, paint))[None], windows.apply(self._to_face, rest))
         shifts, colours, alpha = maps.split((2, 3, 1), dim=1)
         rest = rest + FACE_WINDOW[2] * shifts.movedim(1, -1)

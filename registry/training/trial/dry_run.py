@@ -3,18 +3,16 @@
 It works on a model of its own, so it leaves no trace in the weights or statistics of the run.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from mmengine.dist import get_rank
 
 from registry.build import build, build_model, without_pretrained
-from registry.composition.part_names import find_failing_component
+from registry.composition.misfit import find_failing_component
 from registry.composition.pipeline_checks import has_own_preparation, refuse_lazy_layers
 from registry.config.input_size import check_shapes
 from registry.config.runner_keys import runner_settings
@@ -24,6 +22,7 @@ from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, as_run_error, format_error
+from registry.evaluation.batch_loop import Metrics
 from registry.evaluation.evaluator import build_split_metrics
 from registry.field_checks import check_loss, drop_unscorable
 from registry.findings import Finding, as_finding, warn
@@ -47,9 +46,6 @@ from registry.training.trial.dry_run_errors import (
 )
 from registry.training.trial.dry_run_inference import NUM_ITEMS, try_inference
 from registry.training.trial.gradient_check import GradientCheck, find_parameters
-
-if TYPE_CHECKING:
-    from registry.evaluation.batch_loop import Metrics
 
 NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment
 LATE_STEP = 10**9
@@ -99,8 +95,7 @@ def dry_run(
 def has_unused_parameters(cfg: Mapping[str, Any], datasets: LazyDatasets) -> bool:
     """Return whether a first step may leave out trainable parameters, as DDP must be told."""
     items = training_items(datasets, parse_section(cfg, "train").seed)
-    with warnings.catch_warnings(), use_feature_cache(None), torch.enable_grad():
-        warnings.simplefilter("ignore")
+    with warnings.catch_warnings(action="ignore"), use_feature_cache(None), torch.enable_grad():
         module = _build_module(cfg).train()
         try:
             values = module(**collate([items[index] for index in range(NUM_ITEMS)]))

@@ -1,15 +1,14 @@
 """The trial of what a run does with its model besides training: scoring, measuring, drawing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any
+from traceback import walk_tb
+from typing import Any
 
 import torch
 
 from registry.build import build
-from registry.composition.part_names import describe_component, find_failing_component
+from registry.composition.misfit import describe_component, find_failing_component
 from registry.composition.pipeline_checks import (
     check_landmark_metrics,
     describe_model,
@@ -20,11 +19,8 @@ from registry.config.swaps import get_probe_size
 from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import measure_dataset
 from registry.errors import ConfigError, as_run_error, format_error
-from registry.evaluation.batch_loop import make_predictor, score_predictors
+from registry.evaluation.batch_loop import Metrics, make_predictor, score_predictors
 from registry.image_size import as_pair
-
-if TYPE_CHECKING:
-    from registry.evaluation.batch_loop import Metrics
 
 NUM_ITEMS = 2
 
@@ -127,9 +123,5 @@ def _stage(name: str, pipeline: Any, cfg: Mapping[str, Any]) -> Iterator[None]:
 
 def _find_method(error: BaseException, pipeline: Any) -> str:
     """Return the outermost method of the pipeline in a traceback; empty if there is none."""
-    traceback = error.__traceback__
-    while traceback is not None:
-        if traceback.tb_frame.f_locals.get("self") is pipeline:
-            return traceback.tb_frame.f_code.co_name
-        traceback = traceback.tb_next
-    return ""
+    frames = (frame for frame, _ in walk_tb(error.__traceback__))
+    return next((f.f_code.co_name for f in frames if f.f_locals.get("self") is pipeline), "")

@@ -8,13 +8,12 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from registry.composition.misfit import find_parts
-from registry.composition.part_names import describe_owner
+from registry.composition.misfit import describe_owner, find_parts
+from registry.errors import list_some
 from registry.findings import Finding
 from registry.training.step import TrainModule
 
 ZERO_INIT_STD = 0.01
-MAX_LISTED = 3  # names of parameters in one message
 FREEZE_ADVICE = "freeze them with requires_grad_(False)."
 # A model only carries this part for prediction; a config of its own trains it.
 INSTANCE_DETECTOR_PREFIX = "pipeline.instance_detector."
@@ -77,7 +76,7 @@ class GradientCheck:
                 "{part}: no gradient reaches {names}, so these parameters will not learn. Add a "
                 "loss that depends on them, or " + FREEZE_ADVICE
             )
-            yield Finding("no_gradient", message, part=part, names=_list_names(names))
+            yield Finding("no_gradient", message, part=part, names=list_some(names))
         optimized = {p for group in optimizer.param_groups for p in group["params"]}
         left_out = self.moved - optimized
         for part, parameters in self._trainable_by_part().items():
@@ -86,7 +85,7 @@ class GradientCheck:
                     "{part}: the optimizer lacks {names}. Add these parameters to the pipeline's "
                     "parameter_groups(), or " + FREEZE_ADVICE
                 )
-                yield Finding("not_optimized", message, part=part, names=_list_names(names))
+                yield Finding("not_optimized", message, part=part, names=list_some(names))
         yield from self._describe_unregistered()
 
     def _trainable_by_part(self) -> dict[str, dict[Tensor, str]]:
@@ -145,8 +144,3 @@ def _held_parameters(value: Any) -> Iterator[Tensor]:
     elif isinstance(value, (list, tuple, dict)):
         for item in value.values() if isinstance(value, dict) else value:
             yield from _held_parameters(item)
-
-
-def _list_names(names: list[str]) -> str:
-    listed = ", ".join(names[:MAX_LISTED])
-    return listed if len(names) <= MAX_LISTED else f"{listed} and {len(names) - MAX_LISTED} more"

@@ -12,8 +12,7 @@ from registry.config.runner_keys import runner_settings
 from registry.config.sections import check_effort, is_recipe, parse_section
 from registry.data.digests import check_finished_run
 from registry.data.loader import LazyDatasets
-from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError
+from registry.errors import ConfigError, MissingWeightsError
 from registry.runtime.distributed import show_status
 from registry.training.engine.custom_hooks import build_hooks
 from registry.training.engine.dashboards import Dashboards

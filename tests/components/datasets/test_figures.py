@@ -5,7 +5,7 @@ import pytest
 import yaml
 from scipy.spatial.transform import Rotation
 
-from components.data.synthetic.figures.motion_capture import read_poses
+from components.data.synthetic.figures.motion_capture import read_pose_files
 from components.data.synthetic.figures.posing import forward_kinematics, random_pose
 from components.data.synthetic.figures.skeleton import read_skeleton
 from components.datasets.figures import Figures
@@ -81,7 +81,7 @@ def direction(joints, start, end):
 def test_the_bones_point_as_in_a_bvh_file(tmp_path, prefix, z_up):
     raised = (0, 0, -90) if z_up else (90, 0, 0)
     write_bvh(tmp_path / "a.BVH", {"LeftForeArm": raised, "RightLeg": (0, 90, 0)}, prefix, z_up)
-    [pose] = np.nan_to_num(read_poses(tmp_path / "a.BVH", PERSON))
+    [pose] = np.nan_to_num(read_pose_files([tmp_path / "a.BVH"], PERSON)[0])
     joints, _ = forward_kinematics(PERSON, PERSON.rest, pose)
     for start, end, expected in [
         ("left_shoulder", "left_elbow", (1, 0, 0)),
@@ -100,7 +100,7 @@ def test_arrays_of_any_unit_heading_and_joint_order_give_the_same_pose(tmp_path)
     stored = 1000 * Rotation.from_euler("y", 2).apply(true)[None, ::-1] + 50
     with_gap = np.concatenate((stored, np.nan * stored))
     np.savez(tmp_path / "a.npz", joints=with_gap, names=PERSON.names[::-1])
-    [found] = np.nan_to_num(read_poses(tmp_path / "a.npz", PERSON))
+    [found] = np.nan_to_num(read_pose_files([tmp_path / "a.npz"], PERSON)[0])
     joints, _ = forward_kinematics(PERSON, PERSON.rest, found)
     np.testing.assert_allclose(joints, true, atol=0.03)  # metres
 

@@ -8,7 +8,7 @@ from safetensors.torch import load_file, save_file
 
 from components.layers.pretrained.backbone import load_backbone, read_backbone_weights
 from registry import ConfigError
-from registry.io.downloads import MissingWeightsError
+from registry.errors import MissingWeightsError
 from tests.support.hub_server import unreachable
 from tests.support.pretrained import DINOV2_SMALL, RESNET18, hub_file_or_skip
 

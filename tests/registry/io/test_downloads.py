@@ -3,8 +3,9 @@
 import pytest
 
 from components.layers.pretrained.backbone import parse_hub_weights
+from registry.errors import MissingWeightsError
 from registry.io import hub_models
-from registry.io.downloads import MissingWeightsError, hub_file
+from registry.io.downloads import hub_file
 from tests.support.cases import for_each
 from tests.support.hub_client import use_hub
 from tests.support.hub_server import serve

@@ -20,9 +20,8 @@ from registry.build import build, build_model
 from registry.config.loader import load_config
 from registry.config.locations import locate_config
 from registry.contract import Batch, Landmarks, Outputs
-from registry.errors import ConfigError
+from registry.errors import ConfigError, MissingWeightsError
 from registry.io import checkpoint
-from registry.io.downloads import MissingWeightsError
 from registry.training import networks
 from registry.training.work_dir import lock_work_dir
 from tests.support.cases import for_each
@@ -33,7 +32,11 @@ from zoo.annotate.session import AnnotationSession
 from zoo.cli import main
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.fewshot.evaluation.batch_predict import predict_keypoints
-from zoo.fewshot.evaluation.cross_validation import mask_unlearnable, mean_baseline_errors
+from zoo.fewshot.evaluation.cross_validation import (
+    assign_folds,
+    mask_unlearnable,
+    mean_baseline_errors,
+)
 from zoo.fewshot.planning.config_options import label_options, rotation_spread
 from zoo.fewshot.training.pseudo_labels import track_labels
 from zoo.training.labels.label_table import from_normalized, normalize, open_labelled
@@ -186,7 +189,7 @@ def test_a_trial_is_not_tested_on_points_that_it_could_hardly_learn():
     points[3:, 1] = np.nan  # the first has all labels of the second point
     points[1:, 2] = np.nan
     points[0, :2] = np.nan  # its first frame shows the third one only
-    tested = np.isfinite(mask_unlearnable(points)).all(axis=2)
+    tested = np.isfinite(mask_unlearnable(points, assign_folds(len(points)))).all(axis=2)
     assert tested.tolist() == [[False, False, True]] + 8 * [[True, False, False]]
 
 

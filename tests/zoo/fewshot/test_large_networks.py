@@ -12,9 +12,8 @@ from components.data.formats.labels import make_labels
 from components.data.store.reader import FrameStore
 from components.visualization.images import write_png
 from registry import build, load_config
-from registry.errors import ConfigError
+from registry.errors import ConfigError, MissingWeightsError
 from registry.io import checkpoint
-from registry.io.downloads import MissingWeightsError
 from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
 from zoo.fewshot import settings

@@ -12,8 +12,7 @@ from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
 from components.diagnostics.exchanges import Exchange
 from registry.config.locations import locate_config
-from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError
+from registry.errors import ConfigError, MissingWeightsError
 from tests.support.tiny.students import (
     EYE,
     IMAGE_SIZE,

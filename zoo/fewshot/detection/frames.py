@@ -13,7 +13,7 @@ import numpy as np
 from components.data.formats.labels import Labels
 from components.data.media.files import is_video
 from components.data.media.images import read_frame
-from components.data.media.resize import Crop, fit_image
+from components.data.media.resize import Crop, cut_window
 from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
@@ -22,12 +22,7 @@ from registry.protocols import InstanceDetector
 from registry.raw import About, RawClip
 from registry.runtime.progress import track_progress
 from registry.type_aliases import Array
-from zoo.training.labels.label_table import (
-    FrameId,
-    from_normalized,
-    labelled_instances,
-    locate_frames,
-)
+from zoo.training.labels.label_table import FrameId, from_normalized, labelled_instances
 from zoo.training.labels.marks import read_empty
 
 CROP_SCALE = 1.4  # side of a crop, in diameters of the circle around the keypoints
@@ -79,7 +74,7 @@ def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
     """Return the labelled, the empty and evenly spaced other frames, by recording and time."""
     empty = set(read_empty(store))
     labelled = labelled_instances(store)
-    sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), num_unlabelled))
+    sampled = store.locate(evenly_spaced(int(store.lengths.sum()), num_unlabelled))
     files: dict[FrameKey, Path | None] = {}
     views = defaultdict(set)
     for view in [*labelled, *empty, *sampled]:
@@ -139,12 +134,10 @@ def _shows(image: Array, store: FrameStore, view: FrameId) -> bool:
     """Return whether a stored frame was cut from an image; masked neighbours may differ."""
     stored = store.image(*view)
     try:
-        crop = fit_image(
-            image, COMPARED_SIZE, crop=store.window(*view), border=cv2.BORDER_REPLICATE
-        )
+        crop = cut_window(image, store.window(*view), COMPARED_SIZE)
     except ValueError:  # the image is smaller now
         return False
-    return bool(np.median(cv2.absdiff(crop[0], stored)) <= MAX_MEDIAN_DIFFERENCE)
+    return bool(np.median(cv2.absdiff(crop, stored)) <= MAX_MEDIAN_DIFFERENCE)
 
 
 def crops_around(poses: Iterable[Array]) -> Array:

@@ -7,11 +7,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import cv2
 import numpy as np
 import torch
 
-from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
+from components.data.media.resize import (
+    Crop,
+    cut_window,
+    fit_affine,
+    fit_image,
+    to_normalized,
+    to_pixels,
+)
 from components.data.store.reader import FrameStore
 from components.data.tracking.motion.windows import detection_window
 from components.visualization.images import write_png
@@ -120,11 +126,6 @@ def to_window(box: Array) -> Crop:
     return detection_window(box[:2].tolist(), float(box[2]))
 
 
-def cut(image: Array, window: Crop, size: int) -> Array:
-    """Return a window of a whole frame as (size, size, 3); beyond the frame, its border repeats."""
-    return fit_image(image, size, "stretch", window, cv2.BORDER_REPLICATE)[0]
-
-
 def detect_held_out(
     whole: FrameStore,
     store: FrameStore,
@@ -162,7 +163,8 @@ def detect_held_out(
                 if (window := find_box(boxes[key], np.array([x, y]), side)) is None:
                     num_missed += 1
                 else:
-                    rows.append([list(frame), list(window), torch.tensor(cut(image, window, size))])
+                    crop = torch.tensor(cut_window(image, window, size))
+                    rows.append([list(frame), list(window), crop])
         checkpoint.save({"model": {}, "crops": rows, "num_missed": num_missed}, file)
     state = checkpoint.load(file)
     crops = {(clip, t): (window, image) for (clip, t), window, image in state["crops"]}
@@ -222,7 +224,7 @@ def crops_are_better(
         if len(boxes[key]):
             windows["detected"] = to_window(boxes[key][0])
         for kind, window in windows.items():
-            views[kind][key] = cut(image, window, size), window
+            views[kind][key] = cut_window(image, window, size), window
     for learned, tested in halves(keys):
         known = np.ma.masked_invalid([poses[key] for key in learned]).mean(axis=0).filled(np.nan)
         is_learned = np.isfinite(known[:, 0])

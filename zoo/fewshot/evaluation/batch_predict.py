@@ -34,6 +34,5 @@ def predict_keypoints(model: Any, images: Sequence[Array]) -> tuple[Array, Array
     # With the identity in place of the way back to pixels, the points stay in [-1, 1].
     frames = (Frame(model.preprocess.fitted(image)[0], np.eye(2, 3)) for image in images)
     found = Estimates.concatenate(chain.iter_estimates(frames))
-    return found.xy.astype(np.float64), np.nan_to_num(found.keypoint_scores, nan=1).astype(
-        np.float64
-    )
+    scores = np.nan_to_num(found.keypoint_scores, nan=1)
+    return found.xy.astype(np.float64), scores.astype(np.float64)

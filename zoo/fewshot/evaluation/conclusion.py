@@ -38,13 +38,7 @@ from zoo.fewshot.planning.timing import time_call
 from zoo.fewshot.training.assembly import Assembler, EnsembleConfig
 from zoo.inference.chain.pose import video_options
 from zoo.models.load import load
-from zoo.training.labels.label_table import (
-    frame_name,
-    is_in_sequence,
-    locate_frames,
-    single_poses,
-    whole_name,
-)
+from zoo.training.labels.label_table import frame_name, is_in_sequence, single_poses, whole_name
 from zoo.training.labels.marks import read_empty
 
 NUM_CANDIDATE_FRAMES = 16  # for the next label
@@ -123,7 +117,7 @@ def _check_limbs(
 ) -> tuple[list[tuple[str, str]], str | None]:
     """Return the keypoints that seem to change limbs after a label, and a frame that shows it."""
     plan, store = assembler.plan, assembler.plan.store
-    labels = locate_frames(given, given.labelled) if store.root == given.root else []
+    labels = given.locate(given.labelled) if store.root == given.root else []
     masked = [frame for frame in labels if has_training_masks(store.finding(frame[0]))]
     clip, labelled = max(masked, key=lambda f: (store.lengths[f[0]], f), default=(0, 0))
     span = choose_span(int(store.lengths[clip]), labelled)
@@ -144,7 +138,7 @@ def _find_unsure_frame(
     """Return the name of the unlabelled frame in which the model is least confident."""
     plan, store = assembler.plan, assembler.plan.store
     done = {*single_poses(given).files, *(frame_name(given, f) for f in read_empty(given))}
-    sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), NUM_CANDIDATE_FRAMES))
+    sampled = store.locate(evenly_spaced(int(store.lengths.sum()), NUM_CANDIDATE_FRAMES))
     names = {frame: whole_name(frame_name(store, frame)) for frame in sampled}
     frames = [frame for frame in sampled if names[frame] not in done]
     if not frames:

@@ -103,14 +103,13 @@ def choose_split(recordings: Sequence[str], candidates: Array) -> tuple[Array, b
     return folds, False
 
 
-def mask_unlearnable(points: Array, folds: Array | None = None) -> Array:
+def mask_unlearnable(points: Array, folds: Array) -> Array:
     """Return labels (F, J, 2) with NaN for keypoints that their fold run could hardly have learned.
 
     That is the case if the held-out fold has more than half of a keypoint's labels; the final
     model learns from all of them. A frame without other keypoints keeps its labels.
     """
     labelled = ~np.isnan(points[..., 0])
-    folds = assign_folds(len(points)) if folds is None else folds
     counts = np.stack([labelled[folds == fold].sum(axis=0) for fold in range(NUM_FOLDS)])
     unlearnable = 2 * counts[folds] > labelled.sum(axis=0)
     has_others = (labelled & ~unlearnable).any(axis=1, keepdims=True)

@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
 from registry.evaluation.evaluator import write_metrics
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_text
 from registry.type_aliases import Array
 from zoo.fewshot.evaluation import cross_validation as cv
 from zoo.fewshot.planning.schedule import StageScores
@@ -192,8 +192,7 @@ def write_next_frame(out: Path, name: str | None) -> None:
     """Save the name of a frame, as a table of labels has it; None removes an earlier one."""
     if name is None:
         return (out / NEXT_FRAME_FILE).unlink(missing_ok=True)
-    with atomic_write(out / NEXT_FRAME_FILE) as temporary:
-        temporary.write_text(name, encoding="utf-8", errors="surrogateescape")
+    write_text(out / NEXT_FRAME_FILE, name, errors="surrogateescape")
 
 
 def read_next_frame(out: Path, store: FrameStore) -> FrameId | None:

@@ -21,7 +21,7 @@ from zoo.fewshot.evaluation import cross_validation as cv
 from zoo.fewshot.planning.schedule import TRIALS_DIR, Schedule
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.moved_projects import frames_key
-from zoo.training.labels.label_table import FrameId, locate_frames, single_poses, write_labels
+from zoo.training.labels.label_table import FrameId, single_poses, write_labels
 from zoo.training.labels.marks import read_empty
 
 MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each
@@ -109,7 +109,7 @@ class Runs:
     def unlabelled(self, run: Run, count: int) -> list[FrameId]:
         """Return those of ``count`` evenly spaced frames that may get pseudo-labels in a run."""
         sampled = evenly_spaced(int(self.store.lengths.sum()), count)
-        return self.select_untested(run, locate_frames(self.store, sampled))
+        return self.select_untested(run, self.store.locate(sampled))
 
     def select_untested(self, run: Run, frames: Sequence[FrameId]) -> list[FrameId]:
         """Return the unlabelled frames beyond the recordings or stretches that test a run."""

@@ -33,7 +33,7 @@ from components.data.tracking.motion.point_tracker import (
     mask_to_grid,
 )
 from components.ops.stats.calibration import TOLERANCE
-from components.ops.stats.patch_readout import apply_readout, fit_readout
+from components.ops.stats.patch_features import apply_readout, fit_readout
 from registry.contract import as_encoding, need
 from registry.errors import ConfigError
 from registry.findings import Finding
@@ -66,9 +66,8 @@ MIN_MASS = 0.4  # the probability around a keypoint that is kept
 MIN_MATCH = 0.3  # the heatmap at such a keypoint, relative to that at its label
 MIN_RETURN = 0.8  # of the best match in a labelled frame, which the label's place must reach
 MAX_MASK_DISTANCE = 0.1  # of a keypoint that is kept
-MAX_LABEL_DISTANCE = (
-    0.25  # from the mask, which may lack a foot; a farther label is of another thing
-)
+# From the mask, which may lack a foot; a farther label is of another thing.
+MAX_LABEL_DISTANCE = 0.25
 MIN_FOUND_SHARE = 0.5  # of the labelled points; a keyframe with fewer does not show that pose
 
 
@@ -86,7 +85,10 @@ class Keyframes:
         self._frames = frames = sorted({*around, *labelled})
         self.unlabelled = {*around} - {*labelled, *read_empty(store)}
         node = _describe_backbone(recipe) if has_backbone or recipe.is_student else {}
-        backbone = _load_backbone(node) if node else None
+        backbone = None
+        if node:
+            exact = build_pretrained(node).eval().to(select_device())
+            backbone = convert_network(exact, select_precision(select_device())) or exact
         size = node.get("input_size", 2 * recipe.cfg["image_size"])
         resized = FrameStore(store.root, FLOW_SIZE, cache=False)
         features, masks = [], []
@@ -145,7 +147,14 @@ def open_propagated(
         write_labels(file, add_poses(store, labels, found))
         count = f"{len(found)} of {len(keyframes.unlabelled)}"
         write_line(f"found the labelled pose again in {count} other frames")
-        _warn_of_lost_points(labels, np.stack(list(found.values())))
+        is_lost = np.isnan(list(found.values())).all(axis=(0, 2))
+        is_lost &= np.isfinite(labels.xy).any(axis=(0, 2))
+        if names := ", ".join(np.array(labels.names)[is_lost]):
+            message = (
+                "{names} could not be followed, and will get low scores. Label another frame, or "
+                "widen the crops if they cut it off."
+            )
+            write_line(Finding("lost_keypoints", message, names=names))
     return file, FrameStore(store.root, annotations=str(file))
 
 
@@ -198,11 +207,6 @@ def _describe_backbone(recipe: Recipe) -> dict[str, Any]:
     return node
 
 
-def _load_backbone(node: dict[str, Any]) -> Any:
-    backbone = build_pretrained(node).eval().to(select_device())
-    return convert_network(backbone, select_precision(select_device())) or backbone
-
-
 @torch.no_grad()
 def _encode(backbone: Any, image: Array) -> Tensor:
     maps: Tensor = need(as_encoding(backbone(to_batch([image]))), "maps")
@@ -214,17 +218,6 @@ def _pixel_patches(image: Array) -> Tensor:
     small = F.adaptive_avg_pool2d(torch.from_numpy(image).movedim(-1, 0) / 255, GRID_SIZE)
     padded = F.pad(small, [PATCH_SIZE // 2] * 4, mode="replicate")
     return F.unfold(padded, PATCH_SIZE).view(-1, GRID_SIZE, GRID_SIZE)
-
-
-def _warn_of_lost_points(labels: Labels, found: Array) -> None:
-    is_lost = np.isnan(found).all(axis=(0, 2)) & np.isfinite(labels.xy).any(axis=(0, 2))
-    if is_lost.any():
-        message = (
-            "{names} could not be followed, and will get low scores. Label another frame, or "
-            "widen the crops if they cut it off."
-        )
-        names = ", ".join(np.array(labels.names)[is_lost])
-        write_line(Finding("lost_keypoints", message, names=names))
 
 
 def _warn_of_whole_frames(store: FrameStore, labels: Labels) -> None:

@@ -88,7 +88,9 @@ def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
         sizes[ENCODER_KEY] = network(ENCODER_KEY, encoder)
     else:
         return {}
-    if features.get("attention_layers") and _has_default_head(recipe):
+    head = recipe.model.get(FEATURES) or {}
+    is_default_head = head.get("type") == "encoders/fusion" and "attention_layers" not in head
+    if features.get("attention_layers") and is_default_head:
         sizes[ATTENTION_KEY] = features["attention_layers"]
     if detector.get("encoder", {}).get("type") == LARGE_ENCODER and DETECTOR not in recipe.chosen:
         values = network(DETECTOR_KEYS[0], detector["encoder"]), detector["input_side"]
@@ -139,11 +141,6 @@ def apply_sizes(recipe: Recipe, sizes: Mapping[str, Any]) -> Recipe:
     if isinstance(node := sizes.get(ENCODER_KEY), Mapping):
         sizes = {**sizes, ENCODER_KEY: {**node, "num_landmarks": recipe.cfg["num_landmarks"]}}
     return recipe.derive(sizes)
-
-
-def _has_default_head(recipe: Recipe) -> bool:
-    node = recipe.model.get(FEATURES) or {}
-    return node.get("type") == "encoders/fusion" and "attention_layers" not in node
 
 
 def _large_networks(maker: StageMaker, store: FrameStore) -> dict[str, Any]:

@@ -5,7 +5,7 @@ import numpy as np
 
 from components.data.media.frame import Frame
 from components.data.media.grayscale import expand_gray
-from components.data.media.resize import fit_image
+from components.data.media.resize import cut_window
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
 
@@ -29,19 +29,13 @@ def describe(frame: Frame, estimates: Estimates) -> Array:
         if side > 2 * PATCH_SIZE:  # shrinking by a whole number is several times as fast
             side = PATCH_SIZE * round(side / PATCH_SIZE)
         left, top = (round(coordinate + (1 - side) / 2) for coordinate in middle.tolist())
-        window = left, top, side, side
-        patch, _ = fit_image(frame.image, PATCH_SIZE, "stretch", window, cv2.BORDER_REPLICATE)
+        patch = cut_window(frame.image, (left, top, side, side), PATCH_SIZE)
         points = (np.stack((xy, (xy + middle) / 2)) - (left, top) + 0.5) * PATCH_SIZE / side - 0.5
         patch = cv2.cvtColor(expand_gray(patch), cv2.COLOR_RGB2YCrCb)
-        at, halfway = _colours_at(patch, points)
+        # the colours at these points, interpolated bilinearly
+        inside = points.clip(0, PATCH_SIZE - 1.001)
+        (x, y), (u, v) = np.moveaxis(inside.astype(int), -1, 0), np.split(inside % 1, 2, axis=-1)
+        above, below = ((1 - u) * patch[line, x] + u * patch[line, x + 1] for line in (y, y + 1))
+        at, halfway = (1 - v) * above + v * below
         row[:] = np.r_[at.ravel(), halfway[:, 0]] / 255
     return rows
-
-
-def _colours_at(patch: Array, points: Array) -> Array:
-    """Return the colours (..., 3) of a patch at points (..., 2), interpolated bilinearly."""
-    inside = points.clip(0, PATCH_SIZE - 1.001)
-    (x, y), (u, v) = np.moveaxis(inside.astype(int), -1, 0), np.split(inside % 1, 2, axis=-1)
-    above, below = ((1 - u) * patch[row, x] + u * patch[row, x + 1] for row in (y, y + 1))
-    colours: Array = (1 - v) * above + v * below
-    return colours

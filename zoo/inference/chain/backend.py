@@ -12,7 +12,6 @@ from torch import nn
 from components.layers.acceleration import Accelerator, can_accelerate
 from components.layers.networks.light_unet import LightUNet
 from registry.runtime.precision import replace_modules, with_forward
-from registry.runtime.workers import map_ahead
 
 Mapper = Callable[[Callable[[Any], Any], Iterable[Any]], Iterator[Any]]
 
@@ -33,7 +32,7 @@ def accelerate[Module: nn.Module](model: Module) -> Module:
     def convert(module: nn.Module) -> nn.Module | None:
         if "forward" in vars(module):  # it is converted already
             return module
-        if not _is_supported(module):
+        if type(module) is not LightUNet or not can_accelerate(module):
             return None
         net: Any = module
         side = 2 * net.first[0].stride[0] * 2 ** len(net.down)
@@ -58,17 +57,11 @@ def share_cores(is_allowed: bool = True) -> Iterator[Mapper]:
         items = iter(items)
         if len(first_two := list(islice(items, 2))) < 2:
             return map(function, first_two)
-        jobs = map_ahead(
-            lambda item: pool.submit(function, item), chain(first_two, items), num_workers + 1
-        )
-        return (result for _, result in jobs)
+        # One more than this is in flight while a result is awaited.
+        return pool.map(function, chain(first_two, items), buffersize=num_workers)
 
     try:
         yield map_in_threads if is_allowed else map
     finally:
         pool.shutdown(cancel_futures=True)
         torch.set_num_threads(num_cores)  # the workers' setting would apply to later threads
-
-
-def _is_supported(module: nn.Module) -> bool:
-    return type(module) is LightUNet and can_accelerate(module)

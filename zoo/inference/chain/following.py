@@ -34,8 +34,7 @@ class _Found(NamedTuple):
 
     @property
     def mean_score(self) -> Array:
-        means: Array = self.peaks[:, :, 0, 2].mean(axis=1)
-        return means
+        return self.peaks[:, :, 0, 2].mean(axis=1)
 
     def take(self, rows: Array) -> _Found:
         return _Found(self.crops[rows], self.peaks[rows])
@@ -222,5 +221,4 @@ def _others(count: int, rows: Array) -> Array:
 
 def _moves(xy: Array, other: Array) -> Array:
     """Return the median distance between the points of poses (..., K, 2), which broadcast."""
-    moves: Array = np.median(np.linalg.norm(xy - other, axis=-1), axis=-1)
-    return moves
+    return np.median(np.linalg.norm(xy - other, axis=-1), axis=-1)

@@ -196,8 +196,7 @@ class TopDown:
         if not self.min_mean_score:
             return candidates.scores
         relative = candidates.keypoint_scores.mean(axis=1) / self.min_mean_score
-        scores: Array = candidates.scores * np.sqrt(relative.clip(max=1))
-        return scores
+        return candidates.scores * np.sqrt(relative.clip(max=1))
 
     def choose(self, candidates: Estimates, bonus: Array | float = 1.0) -> Array:
         """Return the row of each animal's best instance; ``bonus`` (M,) multiplies their scores."""

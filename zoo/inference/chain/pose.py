@@ -1,7 +1,7 @@
 """Pose: run the model on crops, and return the peaks of its keypoints in pixels."""
 
-import contextlib
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
@@ -89,9 +89,8 @@ class PoseEstimator:
         images = (
             pixels.to(parameter.device).permute(0, 3, 1, 2).float().div_(255).to(parameter.dtype)
         )
-        with contextlib.ExitStack() as stack:
-            if self.amp:  # autocast is thread-local, so each worker enters it
-                stack.enter_context(torch.autocast(images.device.type, torch.bfloat16))
+        # autocast is thread-local, so each worker enters it
+        with torch.autocast(images.device.type, torch.bfloat16) if self.amp else nullcontext():
             landmarks = self.model.predict(images, **options).landmarks
         assert landmarks is not None
         xy = _to_numpy(landmarks.xy)

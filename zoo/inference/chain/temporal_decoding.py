@@ -159,16 +159,12 @@ def choose_in_windows(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRE
         stop = start + thresholds.decode_frames
         if not np.isnan(peaks[start:stop, :, 1:, 2]).all():  # else there is no choice
             last = stop + thresholds.decode_frames_ahead
-            window = _choose_between_gaps(peaks[first:last], thresholds)
+            around = peaks[first:last]
+            window = around[:, :, 0].copy()
+            # each run of frames that show the animal is decoded by itself
+            for run in _iter_runs(np.isfinite(window[..., 0]).any(axis=1)):
+                window[run] = choose_peaks(around[run], thresholds)
             chosen[start:stop] = window[start - first : stop - first]
-    return chosen
-
-
-def _choose_between_gaps(peaks: Array, thresholds: PredictThresholds) -> Array:
-    """Apply :func:`choose_peaks` to each run of frames that show the animal."""
-    chosen: Array = peaks[:, :, 0].copy()
-    for run in _iter_runs(np.isfinite(chosen[..., 0]).any(axis=1)):
-        chosen[run] = choose_peaks(peaks[run], thresholds)
     return chosen
 
 
@@ -238,8 +234,7 @@ def _sustained(motion: Array) -> Array:
     """Return the running median of three of (T, N): it drops jumps, and keeps lasting motion."""
     padded = np.pad(motion, ((1, 1), (0, 0)), mode="reflect")
     before, after = padded[:-2], padded[2:]
-    median: Array = np.clip(motion, np.minimum(before, after), np.maximum(before, after))
-    return median
+    return np.clip(motion, np.minimum(before, after), np.maximum(before, after))
 
 
 def fuse_points(points: Array, crop_side: float) -> Array:

@@ -9,7 +9,7 @@ from components.data.media.recording import Recording
 from components.data.store.reader import STORE_FILE, FrameStore
 from components.data.store.repeat import EDITED_LABELS_FILE
 from components.data.store.writer import prepare
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_text
 from registry.io.folders import claim_file
 from registry.io.provenance import digest_files
 from registry.runtime.device import use_device
@@ -72,8 +72,7 @@ def _discard_outdated(folder: Path, recording: Recording, cropping: Cropping) ->
         )
         for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
             file.unlink()
-    with atomic_write(fingerprint_file) as temporary:
-        temporary.write_text(fingerprint, encoding="ascii")
+    write_text(fingerprint_file, fingerprint)
 
 
 def _is_superseded(folder: Path, cropping: Cropping) -> bool:

@@ -25,7 +25,7 @@ from components.data.store.reader import FrameStore, is_prepared
 from components.data.tracking.motion.cuts import are_photographs, sample_cuts
 from registry.errors import ConfigError
 from registry.findings import Finding
-from registry.io.atomic import atomic_write
+from registry.io.atomic import write_text
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
@@ -36,15 +36,6 @@ REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
 MIN_LABELLED_FRAMES = 4  # for a test; a frame counts once for each of its instances
 
 FrameId = tuple[int, int]  # index of the clip, and of the frame within it
-
-
-def locate_frames(data: FrameStore, frames: Iterable[int]) -> list[FrameId]:
-    """Convert frame indices that count through the whole dataset to (clip, frame) pairs."""
-    indices = np.asarray(frames, int)
-    ends = np.cumsum(data.lengths)
-    clips = np.searchsorted(ends, indices, side="right")
-    starts = ends - data.lengths
-    return list(zip(clips.tolist(), (indices - starts[clips]).tolist()))
 
 
 def frame_name(store: FrameStore, frame: FrameId) -> str:
@@ -109,7 +100,7 @@ def single_poses(store: FrameStore) -> Labels:
     Raises:
         ValueError: a frame has several instances.
     """
-    frames = locate_frames(store, store.labelled)
+    frames = store.locate(store.labelled)
     return from_normalized(store, ((frame, store.points(*frame)[0]) for frame in frames))
 
 
@@ -122,13 +113,13 @@ def digest_labels(store: FrameStore) -> str:
 
 def labelled_instances(store: FrameStore) -> dict[FrameId, Array]:
     """Return the keypoints (N, J, 2) in [-1, 1] of each frame with N > 0; NaN where missing."""
-    frames = locate_frames(store, store.labelled)
+    frames = store.locate(store.labelled)
     return {frame: xy for frame in frames if len(xy := store.instances(*frame))}
 
 
 def is_filmed(store: FrameStore) -> bool:
     """Return whether any labelled frame is from a video, rather than from an image file."""
-    clips = {clip for clip, _ in locate_frames(store, store.labelled)}
+    clips = {clip for clip, _ in store.locate(store.labelled)}
     return any(is_video(Path(store.file(clip))) for clip in clips)
 
 
@@ -176,7 +167,7 @@ def open_labelled(
         raise ConfigError(f"'{labels or data}': {' '.join(errors)}")
     if not allows_test(store):
         _check_propagation(data, store)
-    poses = np.concatenate([store.instances(*f) for f in locate_frames(store, store.labelled)])
+    poses = np.concatenate([store.instances(*f) for f in store.locate(store.labelled)])
     never_labelled = np.isnan(poses).all(axis=(0, 2))
     if never_labelled.any():
         missing = ", ".join(np.array(store.keypoint_names)[never_labelled])
@@ -195,7 +186,7 @@ def open_labelled(
 
 def allows_test(store: FrameStore) -> bool:
     """Return whether a set has enough labels to hold some out, and thus to state an error."""
-    frames = locate_frames(store, store.labelled[:MIN_LABELLED_FRAMES])
+    frames = store.locate(store.labelled[:MIN_LABELLED_FRAMES])
     return sum(max(len(store.instances(*frame)), 1) for frame in frames) >= MIN_LABELLED_FRAMES
 
 
@@ -235,8 +226,7 @@ def format_labels(labels: Labels) -> str:
 
 def write_labels(file: Path, labels: Labels) -> None:
     """Write `format_labels` atomically; it may contain file names that are not UTF-8."""
-    with atomic_write(file) as temporary:
-        temporary.write_text(format_labels(labels), encoding="utf-8", errors="surrogateescape")
+    write_text(file, format_labels(labels), errors="surrogateescape")
 
 
 def back_up_point(

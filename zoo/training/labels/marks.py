@@ -14,7 +14,7 @@ import numpy as np
 from components.data.formats.text import decode_text, read_text
 from components.data.store.reader import FrameStore
 from registry.io.atomic import write_json
-from zoo.training.labels.label_table import FrameId, frame_name, locate_frames
+from zoo.training.labels.label_table import FrameId, frame_name
 
 EMPTY_FILE = "empty.json"  # in the folder of a dataset, while there are such frames
 UNDECIDED_FILE = "unchecked.json"  # in the folder of a dataset, while there are such points
@@ -110,9 +110,8 @@ def find_undecided_names(data: FrameStore, labels: str | Path | None = None) -> 
     ``labels`` is the file from which the set has its labels, if there is one.
     """
     counts: dict[str, int] = {}
-    for frame, animals in (
-        read_undecided(data) | read_listed_undecided(data, labels or "")
-    ).items():
+    undecided = read_undecided(data) | read_listed_undecided(data, labels or "")
+    for frame, animals in undecided.items():
         xy, listed = data.instances(*frame), set[str]().union(*animals)
         for j, name in enumerate(data.keypoint_names):
             if name in listed and np.isnan(xy[:, j]).any():
@@ -132,5 +131,5 @@ def read_listed_undecided(data: FrameStore, labels: str | Path) -> Undecided:
     listed = {
         each["file_name"].rpartition("/")[2]: by_image[each["id"]] for each in content["images"]
     }
-    frames = locate_frames(data, data.labelled)
+    frames = data.locate(data.labelled)
     return {frame: [names] for frame in frames if (names := listed.get(data.frame_name(*frame)))}

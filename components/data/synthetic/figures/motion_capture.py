@@ -3,7 +3,6 @@
 Legend: N poses, J joints of the skeleton, of which those that a file lacks are NaN.
 """
 
-import os
 import zipfile
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -26,10 +25,10 @@ from components.data.synthetic.figures.up_axis import (
     measure_upright_shares,
     turn_upright,
 )
-from registry.errors import ConfigError
+from registry.errors import ConfigError, list_some
 from registry.findings import Finding, warn
 from registry.runtime.progress import write_line
-from registry.type_aliases import Array
+from registry.type_aliases import Array, PathLike
 
 SUFFIXES = (".bvh", ".npz", ".npy")
 POSES_PER_SECOND = 5  # that are taken from a BVH file; those between them are nearly the same
@@ -45,7 +44,7 @@ NUM_CHECKED_POSES = 24
 MAX_EXCESS_SHARE, MIN_EXCESS_GAIN = 0.5, 20
 
 
-def list_pose_files(path: str | os.PathLike[str]) -> list[Path]:
+def list_pose_files(path: PathLike) -> list[Path]:
     """Return a file, or the files of poses in a folder and below it; stderr names the others.
 
     Raises:
@@ -61,11 +60,6 @@ def list_pose_files(path: str | os.PathLike[str]) -> list[Path]:
             "or set poses=None to draw poses from the joint limits."
         )
     return files
-
-
-def read_poses(file: Path, skeleton: Skeleton) -> Array:
-    """Return what `read_pose_files` does for one file."""
-    return read_pose_files([file], skeleton)[0]
 
 
 def read_pose_files(
@@ -195,8 +189,7 @@ def _warn(doubts: dict[str, list[Path]], advice: str) -> None:
     for doubt, files in doubts.items():
         by_files[tuple(files)].append(doubt)
     for group, phrases in by_files.items():
-        listed, more = ", ".join(map(str, group[:MAX_LISTED_FILES])), len(group) - MAX_LISTED_FILES
-        listed += f" and {more} more files" * (more > 0)
+        listed = list_some(group, MAX_LISTED_FILES, "files")
         message = "{listed}: {doubts}. " + LOOK + " {advice}"
         finding = Finding(
             "doubtful_skeleton", message, listed=listed, doubts="; ".join(phrases), advice=advice

@@ -78,8 +78,7 @@ def interpolate(first: Array, second: Array, share: float) -> Array:
     """Return the pose (J, 3) at a share of the shortest way from one to another."""
     start = Rotation.from_rotvec(first)
     way = (start.inv() * Rotation.from_rotvec(second)).as_rotvec()
-    between: Array = (start * Rotation.from_rotvec(share * way)).as_rotvec()
-    return between
+    return (start * Rotation.from_rotvec(share * way)).as_rotvec()
 
 
 def forward_kinematics(skeleton: Skeleton, rest: Array, pose: Array) -> tuple[Array, Array]:

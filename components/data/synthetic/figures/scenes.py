@@ -86,11 +86,9 @@ class Scene:
         unit = self._actors[0].scale * skeleton.size if placed else min(setting.size) / 2
         layers, light = rasterize(placed, setting.size), random_light(rng)
         lit = _add_shadows(self._backdrop, placed, unit, rng)
-        image, identities, xy = (
-            shade(layers, lit, light, unit),
-            layers.identities.copy(),
-            self.points(frame),
-        )
+        image = shade(layers, lit, light, unit)
+        identities = layers.identities.copy()
+        xy = self.points(frame)
         if rng.random() < THING_SHARE and placed and not setting.is_studio:
             joint, offset = rng.integers(len(skeleton.names)), unit * rng.normal(0, 0.05, 2)
             at = placed[0].joints[joint, :2] + offset
@@ -134,8 +132,7 @@ class Scene:
         reach = np.zeros(len(skeleton.names))
         for limb in skeleton.limbs:
             np.maximum.at(reach, list(limb.joints), max(*limb.widths, *limb.depths))
-        deepest: Array = (0.6 * reach + 0.02 * skeleton.size)[list(skeleton.keypoints)]
-        return deepest
+        return (0.6 * reach + 0.02 * skeleton.size)[list(skeleton.keypoints)]
 
     def _random_actor(self, rng: Rng) -> _Actor:
         setting, skeleton = self._setting, self._setting.skeleton
@@ -226,8 +223,7 @@ def _add_shadows(backdrop: Array, figures: list[Placed], unit: float, rng: Rng) 
     for each in figures:
         centre = float(each.joints[:, 0].mean()), float(each.joints[:, 1].max())
         cv2.ellipse(shadow, (centre, (unit * length, unit * depth), 0.0), max(strength, 0), -1)
-    shaded: Array = backdrop * (1 - cv2.GaussianBlur(shadow, (0, 0), unit / 70))[..., None]
-    return shaded
+    return backdrop * (1 - cv2.GaussianBlur(shadow, (0, 0), unit / 70))[..., None]
 
 
 def _pad(image: Array, identities: Array, xy: Array, margins: Array) -> None:
@@ -291,8 +287,7 @@ def _enlarged_part(photo: Array, size: tuple[int, int], rng: Rng) -> Array:
 
 
 def _dull_colour(rng: Rng) -> Array:
-    colour: Array = 255 * (rng.uniform(0.1, 0.9) * random_tint(rng, rng.uniform(0, 0.5))).clip(0, 1)
-    return colour
+    return 255 * (rng.uniform(0.1, 0.9) * random_tint(rng, rng.uniform(0, 0.5))).clip(0, 1)
 
 
 def _draw_place(size: tuple[int, int], rng: Rng) -> Array:

@@ -85,9 +85,8 @@ def _random_colour(rng: Rng) -> Array:
     """Return RGB (3,); half of all cloth is nearly white or nearly black."""
     kind, colour = rng.random(), rng.random(3) ** 1.5
     if kind < 0.5:
-        return (rng.uniform(0.75, 1) if kind < 0.25 else rng.uniform(0.04, 0.2)) * random_tint(
-            rng, 0.04
-        )
+        brightness = rng.uniform(0.75, 1) if kind < 0.25 else rng.uniform(0.04, 0.2)
+        return brightness * random_tint(rng, 0.04)
     return colour + rng.uniform(0, 0.6) * (colour.mean() - colour)
 
 

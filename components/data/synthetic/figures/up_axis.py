@@ -67,11 +67,9 @@ def infer_up_axis(skeleton: Skeleton, positions: Array, rest: Array) -> tuple[st
 def turn_upright(positions: Array, up_axis: str) -> Array:
     """Return positions (..., 3) after the shortest rotation that takes their up axis to y."""
     if up_axis == "-y":
-        flipped: Array = positions * (1, -1, -1)
-        return flipped
+        return positions * (1, -1, -1)
     turn = Rotation.from_rotvec(np.cross(AXES[up_axis], AXES["y"]) * np.pi / 2)
-    turned: Array = positions @ turn.as_matrix().round().T
-    return turned
+    return positions @ turn.as_matrix().round().T
 
 
 def _find_rest_axis(skeleton: Skeleton, rest: Array) -> str | None:

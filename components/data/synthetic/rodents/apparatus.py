@@ -169,8 +169,7 @@ def draw_covers(rng: Rng, size: tuple[int, int], unit: float) -> Iterator[Sprite
 
 
 def _colour(rng: Rng, low: float, high: float) -> Array:
-    colour: Array = log_uniform(rng, low, high) * random_tint(rng, rng.uniform(0, 0.45) ** 2)
-    return colour
+    return log_uniform(rng, low, high) * random_tint(rng, rng.uniform(0, 0.45) ** 2)
 
 
 def _place(rng: Rng, size: tuple[int, int]) -> complex:

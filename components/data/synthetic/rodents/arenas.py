@@ -153,8 +153,7 @@ def _grid(rng: Rng, z: Array, unit: float) -> Array:
     radius = rng.uniform(*((0.1, 0.25), (0.05, 0.15), (0.15, 0.35), (0.005, 0.025))[kind])
     cover = np.clip((radius - distance) * (period * unit) + 0.5, 0, 1)
     factor = rng.uniform(0.2, 0.75) if kind == 2 or rng.random() < 0.6 else rng.uniform(1.3, 2)
-    pattern: Array = 1 + (factor - 1) * (cover - 0.5 * cover.mean())
-    return pattern
+    return 1 + (factor - 1) * (cover - 0.5 * cover.mean())
 
 
 def _scatter(rng: Rng, image: Array, unit: float) -> None:

@@ -154,8 +154,7 @@ def pose_body(build: Build, pose: Pose, unit: float, lean: complex, origin: comp
     paws += lean * (heights[_LIMBS] - limb_radii)[:, None]
 
     def project(points: Array) -> Array:
-        projected: Array = points[..., 0] + lean * points[..., 1].real
-        return projected
+        return points[..., 0] + lean * points[..., 1].real
 
     trunk = centers + lean * heights
     # the tail begins where it leaves the outline, which a hunched rump moves backwards

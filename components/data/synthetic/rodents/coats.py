@@ -65,8 +65,7 @@ def random_coat(rng: Rng, kind: str) -> Coat:
 
     def skin(low: float, high: float) -> Array:
         pinkness = rng.uniform(0.6, 1) if kind == "white" else rng.uniform(low, high) ** 2
-        mixed: Array = (colour + pinkness * (_PINK - colour)) * rng.uniform(0.75, 1.1)
-        return mixed
+        return (colour + pinkness * (_PINK - colour)) * rng.uniform(0.75, 1.1)
 
     ears, tail = skin(0, 0.8), skin(0.1, 1)
     has_headstage = rng.random() < 0.16

@@ -141,9 +141,8 @@ def _draw_fur(body: Body, coat: Coat, light: Light, extent: Array) -> Sprite:
         (each / body.length).astype(np.float32)[:, None, None]
         for each in (body.radii, body.heights)
     )
-    squared = (x - centers.real[:, None, None]) ** 2 + (
-        y[:, None] - centers.imag[:, None, None]
-    ) ** 2
+    stacked = centers[:, None, None]
+    squared = (x - stacked.real) ** 2 + (y[:, None] - stacked.imag) ** 2
     depth = radii - np.sqrt(squared)
     surface = heights + np.sqrt(np.maximum(radii**2 - squared, 0)) + 12 * np.minimum(depth, 0)
     weights = np.exp(np.maximum((surface - surface.max(axis=0)) * (1 / BLEND_HEIGHT), -20))

@@ -182,9 +182,8 @@ class Scene:
         if rng.random() < 0.12:  # the edge of a shadow
             patches = np.clip(patches * rng.uniform(3, 15), -2, 0.5)
         vignette = rng.uniform(0, 0.35) / max(self._arena.half_width, self._arena.half_height) ** 2
-        lighting = np.exp(rng.uniform(0, 0.17) * patches) / (
-            1 + vignette * (x**2 + y[:, None] ** 2)
-        )
+        falloff = 1 + vignette * (x**2 + y[:, None] ** 2)
+        lighting = np.exp(rng.uniform(0, 0.17) * patches) / falloff
         # cameras expose a dark scene for longer
         brightest = max(float(image[::4, ::4].mean()), self._coats[0].brightness)
         lighting *= max(rng.uniform(0.3, 0.75) / (brightest * float(lighting.mean())), 1)
@@ -229,9 +228,8 @@ class Scene:
             region[pixels[..., 3] > 0.4] = index + 1
         for position, index in enumerate(self._order):
             covering = np.array(self._order[position + 1 :]) + 1
-            visible[index] &= (identities[rows[index], columns[index], None] != covering).all(
-                axis=1
-            )
+            topmost = identities[rows[index], columns[index], None]
+            visible[index] &= (topmost != covering).all(axis=1)
         for index in sprites:
             if (colour := self._coats[index].cable) is not None:
                 paste(image, self._draw_cable(frame, index, bodies[index], colour))
@@ -257,9 +255,8 @@ class Scene:
         slack = 0.5 * body.length * np.exp(1j * pose.heading) * (1 - np.exp(-8 * t))
         line = body.crown + slack + direction * np.hypot(width, height) * t**2
         # only as far as the first point beyond the image
-        is_beyond = (np.abs(line.real / width - 0.5) > 0.5) | (
-            np.abs(line.imag / height - 0.5) > 0.5
-        )
+        is_beyond = np.abs(line.real / width - 0.5) > 0.5
+        is_beyond |= np.abs(line.imag / height - 0.5) > 0.5
         line = line[: max(len(line) - int((~is_beyond[::-1]).argmax()) + 1, 3)]
         radius = self._coats[index].cable_width * body.length / 2
         canvas = Canvas(line, radius + 1, 2)

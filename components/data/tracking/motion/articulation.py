@@ -14,7 +14,7 @@ from torch.nn import functional as F
 
 from components.data.tracking.motion.point_tracker import GRID_SIZE, Transition
 from components.ops.grid import plane
-from components.ops.stats.patch_readout import unit_patches
+from components.ops.stats.patch_features import unit_patches
 from registry.type_aliases import Array
 
 HALF_WIDTHS = (1.5, 2, 3, 4, 6, 8, 11)  # in cells; of the discs that are fitted into a mask
@@ -55,15 +55,13 @@ def weigh_thin_parts(mask: Array) -> Array:
     half_width = np.full_like(depth, HALF_WIDTHS[0])
     for radius in HALF_WIDTHS[1:]:
         half_width[fill_with_discs(depth, radius)] = radius
-    weights: Array = (depth / half_width).clip(max=1) / half_width**THINNESS_POWER
-    return weights
+    return (depth / half_width).clip(max=1) / half_width**THINNESS_POWER
 
 
 def find_limbs(mask: Array) -> Array:
     """Return the thin parts (H, W) bool of a mask, such as legs, arms and a tail."""
     radius = LIMB_HALF_WIDTH * mask.sum() ** 0.5
-    limbs: Array = mask & ~fill_with_discs(measure_depth(mask), radius)
-    return limbs
+    return mask & ~fill_with_discs(measure_depth(mask), radius)
 
 
 def place_along_limbs(mask: Array) -> Tensor:
@@ -133,13 +131,11 @@ def _measure_bending(flow: Tensor, mask: Tensor) -> Tensor:
     affine = _fit_ridge(
         cells.flatten(0, 1), flow.flatten(0, 1), mask.flatten().float(), AFFINE_PENALTY
     )
-    lengths: Tensor = (flow - cells @ affine).norm(dim=-1)
-    return lengths
+    return (flow - cells @ affine).norm(dim=-1)
 
 
 def _fit_ridge(inputs: Tensor, targets: Tensor, weights: Tensor, penalty: float) -> Tensor:
     """Return the map from inputs (N, C) to targets (N, ...), given the rows' weights (N,)."""
     weighted = inputs.T * weights
     gram = weighted @ inputs + penalty * torch.eye(inputs.shape[1])
-    solution: Tensor = torch.linalg.solve(gram, weighted @ targets)
-    return solution
+    return torch.linalg.solve(gram, weighted @ targets)

@@ -101,7 +101,7 @@ def inpaint_foreground(image: Array, frames: Array, observed: Array | None = Non
     Shapes: (h, w, 3) uint8, (T, h, w, 3), (h, w) uint8 -> (h, w, 3) uint8
     """
     num_agreeing = sum(
-        (_colour_distance(frame, image) < NOISE_LEVEL).astype(int) for frame in frames
+        np.abs(frame.astype(np.int16) - image).max(axis=-1) < NOISE_LEVEL for frame in frames
     )
     num_observed = sum((frame[..., 0] != UNOBSERVED).astype(int) for frame in frames)
     static = (num_agreeing > MIN_VISIBLE_FRACTION * np.maximum(num_observed, 1)).astype(np.uint8)
@@ -112,10 +112,6 @@ def inpaint_foreground(image: Array, frames: Array, observed: Array | None = Non
     large[0] = False  # the label of the varying pixels
     hidden = (~large[np.asarray(labels)] & (observed > 0)).astype(np.uint8)
     return cv2.inpaint(image, hidden, 3, cv2.INPAINT_TELEA) if large.any() else image
-
-
-def _colour_distance(frame: Array, image: Array) -> Array:
-    return np.abs(frame.astype(np.int16) - image).max(axis=-1)
 
 
 def lru_get[T](

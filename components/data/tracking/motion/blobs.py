@@ -55,9 +55,8 @@ def iter_regions(
         columns = slice(max(left - margin, 0), left + width + margin)
         x, y = contour[0, 0].tolist()
         filled = mask[rows, columns].copy()
-        if cv2.floodFill(filled, None, (x - columns.start, y - rows.start), (2,), flags=8)[0] >= (
-            MIN_BLOB_AREA
-        ):
+        area = cv2.floodFill(filled, None, (x - columns.start, y - rows.start), (2,), flags=8)[0]
+        if area >= MIN_BLOB_AREA:
             yield box, (rows, columns), filled >> 1
 
 

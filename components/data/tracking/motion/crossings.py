@@ -135,10 +135,8 @@ class _LimbFollower:
             labels = self._labels[:, pair]
             is_given = labels.isfinite().all(dim=-1)
             places[:, :2] = torch.where(is_given[..., None], labels, places[:, :2])
-            costs = F.pad(
-                self._weigh_places(places, pair, limbs if is_sorted else limbs[:index], limbs),
-                (0, 1),
-            )
+            done = limbs if is_sorted else limbs[:index]
+            costs = F.pad(self._weigh_places(places, pair, done, limbs), (0, 1))
             only_own = FORBIDDEN * (1 - torch.eye(2, NUM_PEAKS + 1))
             costs = torch.where(is_given[..., None], only_own, costs)
             rewards = PEAK_REWARD * (matches - MIN_MATCH)

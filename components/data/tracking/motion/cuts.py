@@ -99,7 +99,10 @@ class CutDetector:
         """Take the next frame, (H, W, 3) or (H, W) uint8."""
         number = len(self._steps)
         self._steps.append(0.0)
-        moment = _summarize(number, frame)
+        thumbnail = expand_gray(resize_by_halving(frame, THUMBNAIL_SIZE, THUMBNAIL_SIZE))
+        layout = resize_by_halving(thumbnail, LAYOUT_SIZE, LAYOUT_SIZE)
+        colours = resize_by_halving(layout, BLEND_SIZE, BLEND_SIZE)
+        moment = _Moment(number, thumbnail, layout, colours, _contrast(layout))
         if moment.contrast >= MIN_DEVIATION:
             if self._previous is not None:
                 earlier, earlier_frame = self._previous
@@ -151,13 +154,6 @@ def sample_cuts(read: Callable[[int], Array], indices: range) -> tuple[int, int]
     """Return the number of cuts in a sample of consecutive images, and that of its pairs."""
     starts = indices[: -1 : max(len(indices) // NUM_SAMPLED_PAIRS, 1)]
     return sum(is_cut(read(t), read(t + 1)) for t in starts), len(starts)
-
-
-def _summarize(number: int, frame: Array) -> _Moment:
-    thumbnail = expand_gray(resize_by_halving(frame, THUMBNAIL_SIZE, THUMBNAIL_SIZE))
-    layout = resize_by_halving(thumbnail, LAYOUT_SIZE, LAYOUT_SIZE)
-    colours = resize_by_halving(layout, BLEND_SIZE, BLEND_SIZE)
-    return _Moment(number, thumbnail, layout, colours, _contrast(layout))
 
 
 def _is_touched(earlier: _Moment, later: _Moment) -> bool:

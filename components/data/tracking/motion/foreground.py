@@ -227,9 +227,8 @@ def isolate_subject(
                     cv2.distanceTransform((~selected[labels]).astype(np.uint8), cv2.DIST_L2, 3)
                     for selected in (is_subject, is_other)
                 )
-                masked = (other_distance < np.minimum(subject_distance, MASK_MARGIN)).astype(
-                    np.uint8
-                )
+                reach = np.minimum(subject_distance, MASK_MARGIN)
+                masked = (other_distance < reach).astype(np.uint8)
                 size = frame.shape[1::-1]
                 if full_background.shape != frame.shape:
                     full_background = cv2.resize(background, size)

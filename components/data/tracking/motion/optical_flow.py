@@ -36,8 +36,7 @@ def dis_flow(target: Array, source: Array) -> Array:
             f"at least {MIN_SIDE}."
         )
     grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in (target, source)]
-    flow: Array = dense_flow(*grey) * np.array([2 / width, 2 / height], np.float32)
-    return flow
+    return dense_flow(*grey) * np.array([2 / width, 2 / height], np.float32)
 
 
 def dense_flow(first: Array, second: Array) -> Array:
@@ -93,8 +92,7 @@ def downsample_flow(flow: Array, stride: int) -> Array:
     if stride == 1:
         return flow
     h, w = flow.shape[0] // stride, flow.shape[1] // stride
-    mean: Array = flow.reshape(h, stride, w, stride, 2).mean(axis=(1, 3), dtype=np.float32)
-    return mean
+    return flow.reshape(h, stride, w, stride, 2).mean(axis=(1, 3), dtype=np.float32)
 
 
 def partner_frame(t: int, length: int, gap: int) -> int | None:

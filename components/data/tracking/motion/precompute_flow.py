@@ -28,7 +28,7 @@ from registry.data.loader import init_worker
 from registry.errors import ConfigError
 from registry.findings import Finding, format_line
 from registry.io import provenance
-from registry.io.atomic import atomic_write, find_stale_files
+from registry.io.atomic import atomic_write, find_stale_files, write_text
 from registry.io.folders import claim_folder
 from registry.protocols import FlowEstimator
 from registry.runtime.device import select_device
@@ -113,8 +113,7 @@ def prepare_flow(
         check_disk_space(folder, index, remaining, say)
         provenance.write_record(folder, None, inputs)
         if existing is None:
-            with atomic_write(folder / INDEX) as temporary:
-                temporary.write_text(json.dumps(index), encoding="utf-8")
+            write_text(folder / INDEX, json.dumps(index))
         flows = iter_flow_chunks(
             pairs, index["gaps"], remaining, estimate, cfg["data"].get("workers", 0)
         )

@@ -1,7 +1,7 @@
 """Let a search run only as long as it needs no network, so that it needs no room on a GPU."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
 # These call `announce_network`, and load none for a laboratory's recordings.
@@ -23,10 +23,5 @@ def announce_network() -> None:
 @contextmanager
 def until_network() -> Iterator[None]:
     """Run a block, but leave it quietly when a network is announced."""
-    token = _is_allowed.set(False)
-    try:
+    with _is_allowed.set(False), suppress(_NetworkNeeded):
         yield
-    except _NetworkNeeded:
-        pass
-    finally:
-        _is_allowed.reset(token)

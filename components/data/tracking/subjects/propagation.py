@@ -46,7 +46,7 @@ def propagate_masks(
     if len(keyframes) == footage.num_frames:
         return result
     frames = track_progress(footage, footage.num_frames, "following the subject")
-    images = _iter_gray(frames)
+    images = (shrink(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)) for frame in frames)
     last = next(images)
     for (before, after), is_leap in zip(pairwise(keyframes), find_leaps(masks)):
         segment = [last, *islice(images, after.number - before.number)]
@@ -57,11 +57,6 @@ def propagate_masks(
             result[before.number + 1 : before.number + 1 + len(between)] = between
     next(images, None)  # which ends the progress bar
     return result
-
-
-def _iter_gray(frames: Iterator[Array]) -> Iterator[Array]:
-    for frame in frames:
-        yield shrink(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY))
 
 
 def _fill_segment(
@@ -82,14 +77,11 @@ def _fill_segment(
         progress = t / (len(images) - 1)
         weights = (1 - progress) * earlier[1], progress * later[1]
         blend = (weights[0] * earlier[0] + weights[1] * later[0]) / (weights[0] + weights[1])
-        pixels = _to_fine_mask(blend, windows[t], size) if is_fine else blend > 0.5
+        pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL if is_fine else blend > 0.5
+        if is_fine:
+            pixels = remove_specks(pixels & inside_frame(windows[t].tolist(), size, pixels.shape))
         masks.append(Mask(pixels, tuple(windows[t].tolist())) if pixels.any() else None)
     return masks
-
-
-def _to_fine_mask(blend: Array, window: Array, size: tuple[int, int]) -> Array:
-    pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL
-    return remove_specks(pixels & inside_frame(window.tolist(), size, pixels.shape))
 
 
 def _view_window(mask: Mask) -> Array:

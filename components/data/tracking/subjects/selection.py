@@ -148,21 +148,16 @@ def _parse_words(words: Sequence[str]) -> Selection:
     prompts: dict[int, list[Prompt]] = {}
     for word in sorted(dict.fromkeys(words), key=lambda word: "=" not in word):
         number, equals, place = word.rpartition("=")
-        prompt = _parse_place(place)
+        prompt = Prompt.parse(place)
+        if max(prompt.box) <= 1 and any(value % 1 for value in prompt.box):
+            raise ValueError(
+                f"the subject {place!r} is in fractions of the frame, but pixels are meant. "
+                "Multiply x by the frame's width, and y by its height."
+            )
         taken = {n for n, own in prompts.items() if any(p.frame == prompt.frame for p in own)}
         subject = _parse_number(number) if equals else next(n for n in count(1) if n not in taken)
         prompts.setdefault(subject, []).append(prompt)
     return Selection(dict(sorted(prompts.items())))
-
-
-def _parse_place(text: str) -> Prompt:
-    prompt = Prompt.parse(text)
-    if max(prompt.box) <= 1 and any(value % 1 for value in prompt.box):
-        raise ValueError(
-            f"the subject {text!r} is in fractions of the frame, but pixels are meant. "
-            "Multiply x by the frame's width, and y by its height."
-        )
-    return prompt
 
 
 def divide_selection(text: str | int | None, recordings: Sequence[Path]) -> list[Selection]:

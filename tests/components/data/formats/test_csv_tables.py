@@ -9,15 +9,10 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from components.data.formats.csv_tables import (
-    escape_cell,
-    read_table,
-    unescape_cell,
-    write_csv,
-    write_tidy_csv,
-)
+from components.data.formats.csv_tables import read_table, write_csv, write_tidy_csv
 from components.data.formats.deeplabcut import from_columns, write_deeplabcut_csv
 from components.data.formats.labels import make_labels
+from components.data.formats.spreadsheet import escape_cell, unescape_cell
 
 NOSE_TAIL = [[[1.5, 2.25], [np.nan] * 2], [[3, 4], [5.125, 6]]]  # nose, tail of two images
 FLAGS = [[2, 0], [2, 2]]

@@ -66,6 +66,9 @@ def render_training(config: Mapping[str, Any]) -> str:
     """Return a list of what the package records about its training."""
     training = config["training"]
     seconds, overrides = training.get("seconds"), training.get("overrides")
+    duration = ""
+    if isinstance(seconds, (int, float)):
+        duration = f"{round(seconds)} s" if seconds < 60 else f"{round(seconds / 60)} min"
     items = {
         "data": escape(training.get("dataset")),
         "split": escape(training.get("split")),
@@ -75,7 +78,7 @@ def render_training(config: Mapping[str, Any]) -> str:
         "checkpoint": escape(training.get("selection")),
         "seed": format_number(training.get("seed")),
         "hardware": escape(training.get("hardware")),
-        "time": _format_duration(seconds) if isinstance(seconds, (int, float)) else "",
+        "time": duration,
         "config": inline_code(training.get("config")),
         "overrides": inline_code(json.dumps(overrides)) if overrides else "",
         "started from": inline_code(training.get("base")),
@@ -84,10 +87,6 @@ def render_training(config: Mapping[str, Any]) -> str:
         "note": escape(training.get("note")),
     }
     return render_list(items) or "Not recorded."
-
-
-def _format_duration(seconds: float) -> str:
-    return f"{round(seconds)} s" if seconds < 60 else f"{round(seconds / 60)} min"
 
 
 def render_landmarks(keypoints: Mapping[str, Any]) -> str:
@@ -131,7 +130,7 @@ def render_coordinates(config: Mapping[str, Any]) -> str:
 
 def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]]) -> str:
     """Return a list of what the model cannot do, or was not tested on."""
-    from registry.wording import format_count  # registry loads mmengine
+    from registry.errors import format_count  # registry loads mmengine
 
     data, seed = config["training"].get("dataset"), config["training"].get("seed")
     if data == "own":  # what the catalogue calls a user's data

@@ -12,7 +12,7 @@ from components.data.tracking.subjects.footage import Footage
 from components.detectors.auto import Auto
 from components.detectors.features import Features
 from components.detectors.sam2 import Sam2
-from registry.io.downloads import MissingWeightsError
+from registry.errors import MissingWeightsError
 from registry.subjects import Mask, Prompt, Subjects, SubjectTrack
 from tests.support.tiny.handheld import BLUE, ColourFinder, RedFinder, shot
 from tests.support.tiny.recordings import animal, floor, walk

@@ -25,7 +25,7 @@ from components.detectors.motion import Motion
 from components.detectors.sam2 import SAM2_TINY
 from components.detectors.tracked import DETR, Tracked
 from components.layers.pretrained.object_detector import Detection
-from registry.io.downloads import MissingWeightsError
+from registry.errors import MissingWeightsError
 from registry.subjects import Mask
 from tests.support.pretrained import hub_file_or_skip
 from tests.support.tiny.handheld import BLUE, RED, ColourBackbone, RedFinder, prepare, write_frames
