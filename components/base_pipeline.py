@@ -1,6 +1,5 @@
 """The base classes of pipelines, and the steps that their ``forward`` methods share."""
 
-from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, ClassVar, cast
@@ -242,11 +241,7 @@ class BasePipeline(nn.Module):
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the trained parameters: ``main_group``, and then one group for each critic."""
         critics = type(self).critic_parts
-        if critics is None:
-            slots, classes = get_slots(type(self)).items(), CRITICS.module_dict.values()
-            annotated = [name for name, protocols in slots if set(protocols) <= {Critic, Prior}]
-            registered = [name for name, part in self.named_children() if type(part) in classes]
-            critics = (*annotated, *registered)
+        critics = self._find_critics() if critics is None else critics
         groups: dict[str, list[nn.Parameter]] = {self.main_group: []}
         for name, parameter in self.named_parameters():
             part = name.partition(".")[0]
@@ -254,6 +249,15 @@ class BasePipeline(nn.Module):
                 group = part if part in critics else self.main_group
                 groups.setdefault(group, []).append(parameter)
         return {name: members for name, members in groups.items() if members}
+
+    def _find_critics(self) -> tuple[str, ...]:
+        slots = get_slots(type(self)).items()
+        annotated = [name for name, protocols in slots if set(protocols) <= {Critic, Prior}]
+        classes = CRITICS.module_dict.values()
+        return (
+            *annotated,
+            *(name for name, part in self.named_children() if type(part) in classes),
+        )
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
         """Return the dataset to train on, after fitting a head on pretrained features to it.
@@ -296,17 +300,3 @@ class RenderingPipeline(RenderingMixin, BasePipeline):
             (B, 3, H, W), (B, 3, H, W) -> (B, 3, H, W)
         """
         return need(self.infer(Batch(source=source, driving=driving)), "render")
-
-
-def group_parameters(pipeline: nn.Module, **parts: Iterable[Any]) -> dict[str, list[nn.Parameter]]:
-    """Return the trained parameters of each list of parts, and last any others as ``other``.
-
-    A part may be None. A list without any parameter gives no group.
-    """
-    groups = {}
-    for name, modules in parts.items():
-        if found := [p for part in modules if part is not None for p in part.parameters()]:
-            groups[name] = [p for p in found if p.requires_grad]
-    grouped = {parameter for group in groups.values() for parameter in group}
-    others = [p for p in pipeline.parameters() if p.requires_grad and p not in grouped]
-    return {**groups, "other": others} if others else groups

@@ -14,7 +14,7 @@ from components.ops.image.foreground_mask import dilate
 from components.ops.image.inpaint import push_pull
 from components.ops.warp import warp
 from components.rendering.bodies.anatomy import FOREARMS, HANDS, PARTS, THIGHS, TRUNK
-from components.rendering.bodies.geometry import Parts
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Motion, need
 from registry.ports import Ports
 from registry.roles import DECODERS

@@ -16,11 +16,11 @@ from components.data.tracking.motion.cuts import are_photographs, is_cut, sample
 from components.diagnostics.data_summary import READ_ERRORS, list_used_clips, measure_sizes
 from components.training.fit_encoder import is_frames
 from registry.data.loader import evenly_spaced
-from registry.errors import list_some
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.image_size import as_pair
 from registry.roles import DATASETS
+from registry.wording import list_some
 
 MAX_STRETCH_RATIO = 1.2  # between the aspect ratios of images that count as alike
 MAX_NAMED_CLIPS, MAX_NAMES = 200, 500  # clips whose frames' names are compared, and names of each

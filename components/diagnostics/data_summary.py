@@ -11,10 +11,10 @@ from components.training.fit_encoder import is_frames
 from registry import framing
 from registry.config.runner_keys import as_list
 from registry.data.loader import LazyDatasets, evenly_spaced
-from registry.errors import format_count, list_some
 from registry.findings import Finding
 from registry.roles import DATASETS
 from registry.signatures import read_signature
+from registry.wording import format_count, list_some
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
 MAX_MEASURED = 100  # clips, and further frames, whose size is read

@@ -16,11 +16,11 @@ from registry.data.loader import (
     to_batch,
     training_subset,
 )
-from registry.errors import format_count
 from registry.evaluation.keypoint_names import get_names
 from registry.findings import Finding
 from registry.framing import unwrap_dataset
 from registry.io.start_weights import Weights, fits_weights, use_weights
+from registry.wording import format_count
 
 NUM_IMAGES = 24
 MIN_IMAGES = 8  # fewer may well show one pose

@@ -12,6 +12,7 @@ from components.diagnostics.clip_checks import check_clips
 from components.diagnostics.data_summary import describe_left_out, describe_split, list_unread_files
 from components.diagnostics.moving_camera import describe_subtraction
 from components.diagnostics.prior_checks import check_prior
+from components.diagnostics.schedule_notes import describe_early_end
 from components.diagnostics.verdict import judge_landmarks
 from components.rendering.animation import as_renders
 from components.visualization.images import write_png
@@ -20,7 +21,6 @@ from components.visualization.predictions import draw_frames, draw_test_errors
 from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
-from registry.errors import format_count
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.findings import Finding, as_finding, format_line
 from registry.io.checkpoint import keep_rng_state
@@ -30,11 +30,9 @@ from registry.runtime.allocator import peak_memory
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
 from registry.training.optim.optimizer import get_optimizer_config, lr_factor
+from registry.wording import format_count
 
 SPLITS = ("train", "prior", "fit", "val", "test")
-# A decay that ends before this share of a run was probably written for a shorter one.
-MIN_DECAY_SHARE = 0.9
-MIN_STEP_SHARE = 0.6  # the last rate of a schedule in steps is meant to hold for a while
 
 
 @HOOKS.register_module("hooks/summary")
@@ -300,26 +298,3 @@ def suggest_commands(job: Any) -> list[str]:
         lines.append(f"  {program} animate {work_dir} IMAGE {video} --out animation.mp4")
     lines.append(f"  {program} publish {work_dir} --license YOUR_LICENSE --dry-run")
     return lines
-
-
-def describe_early_end(points: Any, iterations: int) -> Finding | None:
-    """Return a note if ``train.lr_factors`` has fallen long before a run ends."""
-    if not points or points[-1][1] >= max(factor for _, factor in points):
-        return None  # a warm-up
-    end, factor = points[-1]
-    if end >= iterations * (MIN_STEP_SHARE if points[-2][0] == end else MIN_DECAY_SHARE):
-        return None
-    message = (
-        "the schedule train.lr_factors ends at iteration {end:g}, so the last {rest:g} of "
-        "{iterations} iterations run at {percent:g} % of the learning rate. To stretch it, set "
-        "train.lr_factors too."
-    )
-    return Finding(
-        "early_schedule_end",
-        message,
-        "info",
-        end=end,
-        rest=iterations - end,
-        iterations=iterations,
-        percent=100 * factor,
-    )

@@ -19,8 +19,9 @@ from components.rendering.bodies.colours import refine_by_colour
 from components.rendering.bodies.completion import complete_pose
 from components.rendering.bodies.driving import ClipDriver, join_poses
 from components.rendering.bodies.finding import PersonFinder
-from components.rendering.bodies.geometry import Parts, place_pose, trust_moved
+from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs, Pose, as_encoding, need, nested
 from registry.findings import Finding, warn
 from registry.protocols import (

@@ -4,10 +4,10 @@ from typing import Any
 
 from torch import nn
 
-from components.base_pipeline import group_parameters
 from components.layers.pretrained.backbone import freeze_first
 from components.pipelines.detector import Detector
 from components.pipelines.frozen_features import FrozenFeatures
+from components.training.parameter_groups import group_parameters
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
 

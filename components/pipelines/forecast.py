@@ -8,14 +8,16 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.base_pipeline import BasePipeline, group_parameters, predict_with_grad, split_clip
+from components.base_pipeline import BasePipeline, predict_with_grad, split_clip
 from components.data.landmark_cache import compute_states, fingerprint
 from components.layers.condition import Choice, conditioned, wrong_condition_baseline
 from components.ops.image.rescale import enlarge
 from components.ops.landmark_states import constant_velocity, from_states, to_states
 from components.ops.regions import find_silhouette
-from components.rendering.animation import RenderingMixin, as_renders, find_layer_names, find_poses
+from components.rendering.animation import RenderingMixin, as_renders, find_poses
 from components.rendering.context_background import context_background
+from components.rendering.methods import find_layer_names
+from components.training.parameter_groups import group_parameters
 from registry.composition.wiring import Wiring
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache

@@ -8,11 +8,12 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.base_pipeline import RenderingPipeline, group_parameters, read_landmarks
+from components.base_pipeline import RenderingPipeline, read_landmarks
 from components.ops.image.rescale import resize, shrink
-from components.rendering.animation import compositor_layers
+from components.rendering.methods import compositor_layers
 from components.rendering.relative_motion import expand_batch, feature_pairs
 from components.training.gan_single_backward import critic_scores
+from components.training.parameter_groups import group_parameters
 from components.wiring.conform import check_colour_channels, conform_drawing
 from components.wiring.connections import (
     connect_compositor,

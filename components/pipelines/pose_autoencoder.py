@@ -2,8 +2,8 @@
 
 from torch import nn
 
-from components.base_pipeline import group_parameters
 from components.rendering.select_limbs import select_limbs
+from components.training.parameter_groups import group_parameters
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Bottleneck, Rasterizer
 from registry.roles import PIPELINES

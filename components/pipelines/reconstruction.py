@@ -17,7 +17,8 @@ from components.ops.backend.transfer import upload
 from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
 from components.ops.image.rescale import enlarge, shrink
-from components.rendering.animation import compositor_layers, landmark_driver
+from components.rendering.animation import landmark_driver
+from components.rendering.methods import compositor_layers
 from components.rendering.relative_motion import expand_batch, has_symmetric_pairs, swap_halves
 from components.training.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
 from components.training.gan_single_backward import critic_scores, frozen_call

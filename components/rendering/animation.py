@@ -7,6 +7,7 @@ from typing import Any, cast
 import torch
 from torch import Tensor
 
+from components.rendering.methods import find_layer_names
 from components.rendering.relative_motion import relative_motion
 from registry.contract import Landmarks, Outputs, need
 from registry.protocols import Driver, Renders
@@ -117,22 +118,3 @@ class RenderingMixin:
             (3, H, W), (T, 3, H, W), (3, H, W) -> (T, 3, H, W)
         """
         return self.animator(source, initial)(driving_frames)
-
-
-def compositor_layers(pipeline: Any) -> tuple[str, ...]:
-    """Return the layers that the compositor of a pipeline gives."""
-    compositor = getattr(pipeline, "compositor", None)
-    if compositor is None:
-        return ()
-    fills = tuple(getattr(compositor, "fills", ("mask",)))
-    return (*fills, "foreground", "background")
-
-
-def finds_subject(pipeline: Any) -> bool:
-    """Return whether a pipeline that draws looks for its subject in whole pictures by itself."""
-    return all(find_method(pipeline, name) for name in ("find_subject", "retarget"))
-
-
-def find_layer_names(pipeline: Any) -> tuple[str, ...]:
-    """Return the ``layer_names`` of a pipeline; none if it does not draw."""
-    return tuple(getattr(pipeline, "layer_names", ()))

@@ -1,7 +1,6 @@
-"""The error for two parts that cannot fit; which part of a config holds a module or has failed."""
+"""The error for two parts that cannot fit."""
 
 from collections.abc import Mapping
-from traceback import walk_tb
 from typing import Any
 
 from registry.build import find_role, is_component
@@ -58,33 +57,3 @@ def find_parts(node: Any, path: str = "model") -> dict[str, Any]:
     for key, value in node.items():
         parts |= find_parts(value, f"{path}.{key}")
     return parts
-
-
-def describe_owner(cfg: Mapping[str, Any], path: str) -> str:
-    """Describe the innermost component of a config that holds a module or a parameter."""
-    while path:
-        if description := describe_component(cfg, path):
-            return description
-        path = path.rpartition(".")[0]
-    return "the model"
-
-
-def find_failing_component(
-    error: BaseException, components: Mapping[str, Any], cfg: Mapping[str, Any]
-) -> str:
-    """Describe the innermost component of the config in the traceback of an error."""
-    paths = {id(part): path for path, part in components.items()}
-    description = "the training step"
-    for frame, _ in walk_tb(error.__traceback__):
-        instance = frame.f_locals.get("self")
-        path = paths.get(id(instance), "")
-        if instance is not None and path and (name := describe_component(cfg, path)):
-            description = name
-    return description
-
-
-def describe_component(cfg: Any, path: str) -> str | None:
-    """Return ``model.encoder (encoders/unet)`` for a module's path; None if not in the config."""
-    key = path.replace("pipeline", "model", 1)
-    node = get_node(cfg, key)
-    return f"{key} ({node['type']})" if is_component(node) else None

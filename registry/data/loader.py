@@ -6,21 +6,19 @@ generator of its own. So results do not depend on workers, ranks or where a run 
 
 import multiprocessing
 import os
-import shutil
 import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
-from torch import distributed as dist
 from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 
 from registry.build import build
@@ -28,15 +26,10 @@ from registry.config.edits import walk
 from registry.config.sections import Data
 from registry.contract import Batch
 from registry.data.deferred_images import DeferredImages, identify_rows
+from registry.data.finder_masks import FINDER_MASK_KEYS, apply_transform, sample_with_masks
+from registry.data.shared_memory import fit_workers
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
-from registry.runtime.process_state import use_fixed_random_numbers
-from registry.typecheck import is_shipped
-
-SHARED_MEMORY = Path("/dev/shm")  # through which torch's workers hand over their batches on Linux
-BATCHES_PER_WORKER = 2  # torch's prefetch_factor
-BATCHES_IN_USE = 2  # a loop still holds one batch while it takes the next
-USABLE_SHARE = 0.9  # items may differ in size
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +57,6 @@ class RunCache:
 
 
 IMAGE_KEYS = ("source", "target", "driving", "frames", "scene", "source_scene")
-# Kept away from datasets and transforms that would leave them misplaced.
-FINDER_MASK_KEYS = ("finder_mask", "source_finder_mask")
 ANNOTATION_KEYS = ("keypoints", "visible", "mask")
 
 
@@ -481,62 +472,3 @@ def evenly_spaced(length: int, limit: int | None) -> list[int]:
     if limit is None or limit >= length:
         return list(range(length))
     return [round(i * (length - 1) / max(limit - 1, 1)) for i in range(limit)]
-
-
-def sample_images(dataset: Any, count: int) -> list[Tensor]:
-    """Return up to ``count`` evenly spaced images (3, H, W) in [0, 1]; none if there are none.
-
-    A network in a lower precision is checked on them.
-    """
-    # A user's dataset may need its `prepare` first. Training reports any other error.
-    with use_fixed_random_numbers(), suppress(Exception):
-        images = []
-        for index in evenly_spaced(0 if dataset is None else len(dataset), count):
-            batch = to_batch(collate([sample_fixed(dataset, index)]), torch.device("cpu"))
-            if batch.driving is not None:
-                images.append(batch.driving[0])
-            elif batch.frames is not None:
-                images.append(batch.frames[0, 0])
-        return images
-    return []
-
-
-def sample_with_masks(dataset: Any, index: int, rng: np.random.Generator) -> dict[str, Any]:
-    """Return an item of a dataset, with its finder's masks if it has any.
-
-    A user's subclass gets none unasked, since its ``sample`` may crop or flip the images.
-    """
-    has_masks = is_shipped(type(dataset)) and hasattr(dataset, "sample_with_masks")
-    sample = dataset.sample_with_masks if has_masks else dataset.sample
-    return dict(sample(index, rng))
-
-
-def apply_transform(transform: Any, batch: Batch, seeds: Tensor) -> Batch:
-    """Return a transformed batch; without its masks if they may no longer match its images."""
-    keeps_masks = getattr(transform, "keeps_finder_masks", False) is True
-    if batch.finder_mask is None or keeps_masks or is_shipped(type(transform)):
-        return cast(Batch, transform(batch, seeds))
-    result: Batch = transform(replace(batch, finder_mask=None, source_finder_mask=None), seeds)
-    if all(getattr(result, key) is getattr(batch, key) for key in ("source", "driving", "target")):
-        return replace(result, **{key: getattr(batch, key) for key in FINDER_MASK_KEYS})
-    return result
-
-
-def fit_workers(workers: int, measure_batch: Callable[[], int]) -> int:
-    """Return at most ``workers``: as many as the free shared memory has room for, perhaps none.
-
-    Docker gives a container 64 MB of it.
-
-    Args:
-        workers: the wanted number.
-        measure_batch: returns the bytes of a batch.
-    """
-    if not workers or not SHARED_MEMORY.is_dir():
-        return workers
-    total, _, free = shutil.disk_usage(SHARED_MEMORY)
-    if not total:  # a tmpfs without a limit
-        return workers
-    # they start their loaders at the same moment, and may all be on this machine
-    processes = dist.get_world_size() if dist.is_available() and dist.is_initialized() else 1
-    batches = int(USABLE_SHARE * free / processes / max(measure_batch(), 1))
-    return max(min(workers, (batches - BATCHES_IN_USE) // BATCHES_PER_WORKER), 0)

@@ -19,7 +19,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry.errors import ConfigError, list_some
+from registry.errors import ConfigError
 from registry.framing import FRAMING_KEY
 from registry.io.atomic import atomic_write
 from registry.io.provenance import RELEASE
@@ -28,6 +28,7 @@ from registry.migrations.configs import RELEASE_KEY, migrate_config
 from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.signatures import accepts
+from registry.wording import list_some
 
 DIGEST_PREFIX = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
 COMMENT_BYTES = len(DIGEST_PREFIX) + 64

@@ -19,11 +19,12 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
 
-from registry.errors import MissingWeightsError, list_some
+from registry.errors import MissingWeightsError
 from registry.io import provenance
 from registry.io.atomic import WriteError, find_stale_files, shorten
 from registry.io.locks import exclusive_lock
 from registry.runtime.progress import write_line
+from registry.wording import list_some
 
 _reentrant: ContextVar[tuple[str, ...]] = ContextVar("reentrant_claims", default=())
 _claimed: ContextVar[tuple[Path, ...]] = ContextVar("claimed_files", default=())

@@ -10,8 +10,9 @@ from functools import cache
 
 import torch
 
-from registry.errors import ConfigError, first_line, format_count
+from registry.errors import ConfigError, first_line
 from registry.runtime.progress import write_line
+from registry.wording import format_count
 
 MIN_FREE_BYTES = 2**28  # a GPU with less counts as full
 # the number of processes that torchrun, Slurm and MPI have started

@@ -15,10 +15,11 @@ from torch import distributed as dist
 from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
-from registry.errors import ConfigError, RunError, format_count
+from registry.errors import ConfigError, RunError
 from registry.runtime import network, progress
 from registry.runtime.device import check_gpu, select_device
 from registry.runtime.heartbeat import INTERFACE_ADVICE, Heartbeat, shorten_error
+from registry.wording import format_count
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and

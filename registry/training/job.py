@@ -17,8 +17,9 @@ from registry.composition.inferences import get_inferences
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
-from registry.data.loader import LazyDatasets, sample_images
+from registry.data.loader import LazyDatasets
 from registry.data.record_framing import list_finders, match_prior_to_frames, record_framing
+from registry.data.sample_images import sample_images
 from registry.evaluation.evaluator import build_split_metrics, evaluate, write_metrics
 from registry.evaluation.rows import name_scores
 from registry.field_checks import drop_unscorable

@@ -8,7 +8,8 @@ import pytest
 import torch
 
 import zoo
-from components.rendering.animation import as_renders, find_layer_names
+from components.rendering.animation import as_renders
+from components.rendering.methods import find_layer_names
 from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from zoo.catalog.index import all_entries

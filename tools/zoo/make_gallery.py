@@ -34,7 +34,7 @@ from previews import (
 import zoo
 from components.data.synthetic.rodents.scenes import Scene
 from components.datasets.puppets import Puppets
-from components.rendering.animation import finds_subject
+from components.rendering.methods import finds_subject
 from components.visualization.images import to_uint8
 from registry.io.provenance import digest_files
 from zoo.catalog.entry import BUILTIN_PROVIDER

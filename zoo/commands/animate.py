@@ -66,8 +66,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from components.data.media.files import VIDEO_SUFFIXES, is_image
-    from registry.errors import format_count
     from registry.runtime.device import use_device
+    from registry.wording import format_count
     from zoo.rendering.animate import animate
 
     source, driving = Path(options["source"]), Path(options["driving"])

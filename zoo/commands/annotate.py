@@ -43,9 +43,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from registry.config.options import format_option
-from registry.errors import format_count
 from registry.limits import MAX_PROPOSED_FRAMES, refuse_above
 from registry.runtime import shell
+from registry.wording import format_count
 from zoo.cli.output import CommandResult, UsageError, add_shared, notice, refuse_options
 
 if TYPE_CHECKING:

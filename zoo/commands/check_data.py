@@ -25,8 +25,8 @@ def run(folder: str) -> CommandResult:
     from components.data.store.label_checks import check_labels
     from components.data.store.reader import FrameStore, is_prepared, prepare_hint
     from components.data.store.validate import validate_store
-    from registry.errors import format_count
     from registry.findings import as_finding
+    from registry.wording import format_count
     from zoo.catalog.config_search import find_configs_with
     from zoo.training.labels.label_table import LABELS_FILE
     from zoo.training.labels.marks import read_empty

@@ -142,11 +142,11 @@ def _parse_frames(text: str) -> slice:
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from registry.errors import format_count, list_some
     from registry.findings import collect_findings
     from registry.runtime import shell
     from registry.runtime.device import use_device
     from registry.runtime.precision import EXACT, describe_precisions
+    from registry.wording import format_count, list_some
     from zoo.inference.predict import predict_to_files
 
     results, left_out = [], dict[str, Exception]()

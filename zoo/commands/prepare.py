@@ -185,7 +185,7 @@ def _prepare_flow(
     from components.data.tracking.motion.precompute_flow import prepare_flow
     from registry.config.loader import load_config
     from registry.config.options import parse_options
-    from registry.errors import format_count
+    from registry.wording import format_count
 
     if len(paths) != 1:
         raise UsageError("prepare flow takes one config, such as fomm_vox_flow.")

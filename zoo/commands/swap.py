@@ -25,8 +25,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(out: str, device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from registry.errors import format_count
     from registry.runtime.device import use_device
+    from registry.wording import format_count
     from zoo.rendering.swap import swap
 
     with use_device(device):

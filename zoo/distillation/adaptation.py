@@ -20,7 +20,7 @@ from components.data.media.recording import Recording
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.pseudo_labels import select_labels
 from components.data.store.reader import FrameStore, is_prepared
-from components.rendering.animation import finds_subject
+from components.rendering.methods import finds_subject
 from components.visualization.images import write_png
 from registry.build import build
 from registry.config.loader import load_config

@@ -9,10 +9,10 @@ from torch import Tensor
 
 from components.data.media.recording import Recording
 from components.metrics.keypoint_distance import KeypointDistance
-from registry.errors import format_count
 from registry.evaluation.results_table import store_notes
 from registry.findings import Finding
 from registry.runtime.progress import track_progress
+from registry.wording import format_count
 from zoo.rendering.clip_files import open_clip
 from zoo.rendering.display_aspect import Image, resize
 

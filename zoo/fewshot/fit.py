@@ -12,13 +12,14 @@ from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.advice import public_function
 from registry.config.options import parse_options
-from registry.errors import ConfigError, format_count
+from registry.errors import ConfigError
 from registry.io import provenance
 from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
 from registry.runtime.precision import use_precision
 from registry.runtime.progress import log_to, write_line
 from registry.typecheck import to_plain
+from registry.wording import format_count
 from zoo.fewshot import settings
 from zoo.fewshot.detection.decision import learn_detector, other_labels_error
 from zoo.fewshot.detection.detector_training import build_detector

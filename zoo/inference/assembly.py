@@ -15,7 +15,7 @@ from registry.type_aliases import Array
 from zoo.inference.chain.outside import clear_beyond
 from zoo.inference.timing import find_times, report_ignored
 from zoo.models.model import Model
-from zoo.results.source_frames import UNKNOWN_CONTENT, take_fingerprint
+from zoo.results.fingerprint import UNKNOWN_CONTENT, take_fingerprint
 from zoo.results.tracks import Tracks
 
 

@@ -12,9 +12,9 @@ from components.data.formats.labels import Labels
 from components.data.formats.result_formats import FORMATS
 from components.data.media.own_results import CORRECTIONS_SUFFIX
 from registry.assignment import match
-from registry.errors import format_count
 from registry.io.folders import sha256
 from registry.runtime.progress import write_line
+from registry.wording import format_count
 from zoo.inference.anchors import poses_around_swaps
 from zoo.results.corrected_frames import (
     apply_corrections,

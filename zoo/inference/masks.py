@@ -15,7 +15,8 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.recording import Recording
 from components.data.media.resize import cut_window
 from components.data.tracking.motion.windows import MIN_SIDE, window_around
-from components.rendering.animation import Rendering, find_layer_names, finds_subject
+from components.rendering.animation import Rendering
+from components.rendering.methods import find_layer_names, finds_subject
 from registry.contract import need
 from registry.errors import ConfigError
 from registry.runtime.modules import eval_mode

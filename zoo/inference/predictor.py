@@ -24,7 +24,7 @@ from components.data.tracking.students.following import Observer
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.build import build
 from registry.contract import need
-from registry.errors import ConfigError, format_count
+from registry.errors import ConfigError
 from registry.findings import Finding, KeypointZooWarning
 from registry.image_size import as_pair
 from registry.instances import PossibleIdSwitch
@@ -43,6 +43,7 @@ from registry.runtime.precision import (
 from registry.runtime.progress import write_line
 from registry.thresholds import MAX_FLOW_INTERVAL
 from registry.type_aliases import Array
+from registry.wording import format_count
 from zoo.inference.assembly import (
     filter_tracks,
     list_problems,

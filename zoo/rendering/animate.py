@@ -17,11 +17,12 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
 from components.pipelines.portrait import Portrait
-from components.rendering.animation import as_renders, finds_subject, start_animation
+from components.rendering.animation import as_renders, start_animation
+from components.rendering.methods import finds_subject
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
 from registry.contract import Outputs
-from registry.errors import ConfigError, format_count
+from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.io.folders import CLIP, check_output
 from registry.limits import MAX_BATCH_SIZE, refuse_above
@@ -29,6 +30,7 @@ from registry.protocols import Renders
 from registry.runtime.device import select_device
 from registry.runtime.precision import EXACT, choose_precision
 from registry.runtime.progress import track_progress, write_line
+from registry.wording import format_count
 from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
 from zoo.models.model import Model

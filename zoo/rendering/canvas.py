@@ -20,7 +20,7 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop, fit_image
 from components.data.media.transparency import Colour
 from components.data.tracking.motion.windows import window_around
-from components.rendering.animation import finds_subject
+from components.rendering.methods import finds_subject
 from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, has_field, need
 from registry.errors import ConfigError

@@ -12,7 +12,8 @@ import numpy as np
 import torch
 
 from components.data.media.resize import fit_image, to_normalized, to_pixels
-from components.rendering.animation import as_renders, find_poses, finds_subject
+from components.rendering.animation import as_renders, find_poses
+from components.rendering.methods import finds_subject
 from components.visualization.images import write_png
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError

@@ -11,12 +11,13 @@ import numpy as np
 from components.layers.condition import Choice, find_condition
 from components.pipelines.pose_forecast import PoseForecast
 from components.visualization.images import BORDER_COLOURS
-from registry.errors import ConfigError, format_count
+from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.limits import MAX_FORECAST_FPS, check_forecast_length, refuse_above
 from registry.protocols import Forecasts
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array
+from registry.wording import format_count
 from zoo.models.load import best_device, load
 from zoo.rendering.animate import check_paths
 from zoo.rendering.canvas import Drawing

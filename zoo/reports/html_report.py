@@ -6,12 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from registry.errors import ConfigError, format_count
+from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY, describe_lack_of_gain
 from registry.framing import unwrap_node
 from registry.io.atomic import write_text
 from registry.io.folders import REPORT, check_output, claim_file
 from registry.runtime.shell import predict_command
+from registry.wording import format_count
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score
 from zoo.formatting import format_number

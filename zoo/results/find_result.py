@@ -13,9 +13,9 @@ from components.data.media.files import is_video
 from components.data.media.own_results import CORRECTIONS_SUFFIX, OVERLAY_SUFFIXES, TABLE_SUFFIX
 from registry.io.folders import sha256
 from registry.runtime.progress import write_line
+from zoo.results.fingerprint import check_unchanged
 from zoo.results.output_folder import DOUBTFUL_SUFFIX, copy_aside
 from zoo.results.result_record import RECORD_SUFFIX, EarlierResult, ResultRecord
-from zoo.results.source_frames import check_unchanged
 from zoo.results.tracks import Tracks
 from zoo.results.zones import ZONES_SUFFIX
 

@@ -21,7 +21,7 @@ from components.data.media.own_results import (
     TABLE_SUFFIX,
     name_of_drawn,
 )
-from registry.errors import ConfigError, list_some
+from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files, write_text
 from registry.io.folders import (
     CLIP,
@@ -35,6 +35,7 @@ from registry.io.folders import (
 from registry.migrations.results import FORMER_RECORD_SUFFIXES
 from registry.runtime.precision import EXACT, LOWER_PRECISIONS
 from registry.runtime.progress import write_line
+from registry.wording import list_some
 from zoo.results.result_record import (
     PRECISION_SUFFIX,
     RECORD_SUFFIX,

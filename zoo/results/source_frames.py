@@ -1,8 +1,5 @@
-"""Read the frames of finished tracks again to draw on them, and notice if they have changed."""
+"""Read the frames of finished tracks again, to draw on them."""
 
-import contextlib
-import hashlib
-import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -14,16 +11,16 @@ from components.data.media.image_stack import is_path
 from components.data.media.recording import Recording
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.store.reader import is_prepared
-from registry.io.provenance import digest_files
 from registry.type_aliases import Array
+from zoo.results.fingerprint import check_unchanged
 
 TracksLike = Any  # a `zoo.Tracks`, whose methods import the modules that draw it
-UNKNOWN_CONTENT = "replaced"  # in place of a digest; no files have it
 
 
 def has_source(tracks: TracksLike) -> bool:
     """Return whether tracks name a recording that is still there."""
-    return bool(tracks.source) and all(Path(file).exists() for file in _list_files(tracks.source))
+    files = [tracks.source] if isinstance(tracks.source, str) else tracks.source
+    return bool(tracks.source) and all(Path(file).exists() for file in files)
 
 
 def open_source(tracks: TracksLike, source: Any = None) -> Recording:
@@ -98,38 +95,3 @@ def describe_playback(recording: Recording, tracks: TracksLike) -> tuple[float, 
 
 def _get_step(frames: Sequence[int]) -> int:
     return frames[1] - frames[0] if len(frames) > 1 else 1
-
-
-def take_fingerprint(source: str | Sequence[str], content: str | None = None) -> str:
-    """Return a digest of the paths of a video or of images, and one of their content.
-
-    Args:
-        source: as in ``zoo.Tracks``. If a file cannot be read, the fingerprint is "".
-        content: stands for the files' present content.
-    """
-    files = _list_files(source)
-    if content is None and files and all(map(os.path.isfile, files)):
-        with contextlib.suppress(OSError):
-            content = digest_files(files)
-    return "" if content is None else f"{_digest_paths(files)} {content}"
-
-
-def check_unchanged(source: str | Sequence[str], fingerprint: str, advice: str) -> None:
-    """Raise ValueError if these are the paths of a fingerprint, but their content is another."""
-    files = _list_files(source)
-    if not fingerprint.startswith(_digest_paths(files)):  # the user has named other files
-        return
-    if take_fingerprint(source) not in ("", fingerprint):
-        more = " or one of the images after it" * (len(files) > 1)
-        raise ValueError(
-            f"'{files[0]}'{more} has changed since these points were found, or since its set was "
-            f"prepared. Predict the recording itself again. {advice}"
-        )
-
-
-def _list_files(source: str | Sequence[str]) -> list[str]:
-    return [source] if isinstance(source, str) else list(source)
-
-
-def _digest_paths(files: Sequence[str]) -> str:
-    return hashlib.sha256(ascii(list(map(str, files))).encode()).hexdigest()

@@ -20,7 +20,7 @@ from components.data.tracking.subjects.find import FILE_FINDER, PREPARE_AGAIN_HI
 from components.data.tracking.subjects.selection import SubjectLike, format_selection
 from registry.advice import public_function
 from registry.build import build
-from registry.errors import ConfigError, format_count, list_some
+from registry.errors import ConfigError
 from registry.findings import Finding, as_finding
 from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
@@ -30,6 +30,7 @@ from registry.runtime.progress import write_line
 from registry.subjects import describe_supervision
 from registry.type_aliases import PathLike
 from registry.typecheck import to_plain
+from registry.wording import format_count, list_some
 from zoo.catalog.config_search import NATIVE_DATASETS
 from zoo.errors import UsageError
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import overload
 
 from components.data.formats.spreadsheet import is_image_name
-from registry.errors import list_some
+from registry.wording import list_some
 
 MAX_LISTED_FRAMES = 5
 

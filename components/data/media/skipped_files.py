@@ -7,8 +7,8 @@ from pathlib import Path
 
 from components.data.media.files import is_video, natural_sort_key
 from components.data.media.own_results import is_own_result
-from registry.errors import list_some
 from registry.runtime.progress import write_line
+from registry.wording import list_some
 
 MAX_LISTED_FILES = 20  # in one note
 MEDIA = "an image or a video"

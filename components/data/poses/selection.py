@@ -7,10 +7,10 @@ from itertools import compress
 import numpy as np
 
 from components.data.formats.labels import Labels
-from registry.errors import list_some
 from registry.findings import Finding
 from registry.runtime import shell
 from registry.type_aliases import Array
+from registry.wording import list_some
 
 MAX_UNSURE_SHARE = 0.9  # a keypoint that is unsure more often would leave next to no pose
 MIN_KEPT_SHARE = 0.5  # of the poses; below it, fewer keypoints are suggested

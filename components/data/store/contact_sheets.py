@@ -16,8 +16,8 @@ from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks, write_names
 from components.visualization.text import title_strip
-from registry.errors import format_count
 from registry.subjects import UNKNOWN
+from registry.wording import format_count
 
 NUM_COLUMNS, NUM_ROWS = 8, 4
 TILE_SIZE = 128  # pixels

@@ -13,7 +13,8 @@ from torch.overrides import TorchFunctionMode
 from components.layers.pretrained.transformers_backbone import TransformersBackbone, model_file
 from registry.errors import ConfigError, MissingWeightsError, did_you_mean
 from registry.image_size import ImageSize
-from registry.io.downloads import call_with_timeout, hub_file, read_weights
+from registry.io.downloads import call_with_timeout, hub_file
+from registry.io.external_weights import read_weights
 from registry.io.hub_models import split_revision
 from registry.legacy_weights import is_legacy_file
 

@@ -5,7 +5,6 @@ those of Landmarks.
 """
 
 from dataclasses import replace
-from typing import NamedTuple
 
 import torch
 from torch import Tensor
@@ -135,17 +134,3 @@ def _find_root(xy: Tensor, with_hips: Tensor) -> Tensor:
     """Return the point (B, 1, 2) between the hips, or else that between the shoulders."""
     hips, shoulders = (xy[:, pair].mean(dim=1, keepdim=True) for pair in (HIPS, SHOULDERS))
     return torch.where(with_hips[:, None, None], hips, shoulders)
-
-
-class Parts(NamedTuple):
-    """What a pipeline tells a decoder: where the P parts of the subjects of B pictures are.
-
-    Attributes:
-        shown: (B, P, h, w), the probability that a cell shows each.
-        shapes: (B, P, h, w), that it lies on each, whether that is hidden or not.
-        windows: (B, 2, 3), from these maps to their pictures.
-    """
-
-    shown: Tensor
-    shapes: Tensor
-    windows: Tensor

@@ -12,7 +12,7 @@ import torch
 from mmengine.dist import get_rank
 
 from registry.build import build, build_model, without_pretrained
-from registry.composition.misfit import find_failing_component
+from registry.composition.part_names import find_failing_component
 from registry.composition.pipeline_checks import has_own_preparation, refuse_lazy_layers
 from registry.config.input_size import check_shapes
 from registry.config.runner_keys import runner_settings

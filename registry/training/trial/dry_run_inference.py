@@ -8,7 +8,7 @@ from typing import Any
 import torch
 
 from registry.build import build
-from registry.composition.misfit import describe_component, find_failing_component
+from registry.composition.part_names import describe_component, find_failing_component
 from registry.composition.pipeline_checks import (
     check_landmark_metrics,
     describe_model,

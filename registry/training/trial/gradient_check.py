@@ -8,10 +8,11 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from registry.composition.misfit import describe_owner, find_parts
-from registry.errors import list_some
+from registry.composition.misfit import find_parts
+from registry.composition.part_names import describe_owner
 from registry.findings import Finding
 from registry.training.step import TrainModule
+from registry.wording import list_some
 
 ZERO_INIT_STD = 0.01
 FREEZE_ADVICE = "freeze them with requires_grad_(False)."

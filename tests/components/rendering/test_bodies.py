@@ -19,8 +19,9 @@ from components.ops.confidence import MIN_SCORE
 from components.ops.image import windows
 from components.rendering.bodies import anatomy
 from components.rendering.bodies.colours import refine_by_colour
-from components.rendering.bodies.geometry import Parts, place_pose, trust_moved
+from components.rendering.bodies.geometry import place_pose, trust_moved
 from components.rendering.bodies.limits import find_limits
+from components.rendering.bodies.part_maps import Parts
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 

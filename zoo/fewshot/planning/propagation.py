@@ -33,7 +33,7 @@ from components.data.tracking.motion.point_tracker import (
     mask_to_grid,
 )
 from components.ops.stats.calibration import TOLERANCE
-from components.ops.stats.patch_features import apply_readout, fit_readout
+from components.ops.stats.patch_readout import apply_readout, fit_readout
 from registry.contract import as_encoding, need
 from registry.errors import ConfigError
 from registry.findings import Finding

@@ -25,10 +25,11 @@ from components.data.synthetic.figures.up_axis import (
     measure_upright_shares,
     turn_upright,
 )
-from registry.errors import ConfigError, list_some
+from registry.errors import ConfigError
 from registry.findings import Finding, warn
 from registry.runtime.progress import write_line
 from registry.type_aliases import Array, PathLike
+from registry.wording import list_some
 
 SUFFIXES = (".bvh", ".npz", ".npy")
 POSES_PER_SECOND = 5  # that are taken from a BVH file; those between them are nearly the same

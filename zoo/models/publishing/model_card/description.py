@@ -130,7 +130,7 @@ def render_coordinates(config: Mapping[str, Any]) -> str:
 
 def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]]) -> str:
     """Return a list of what the model cannot do, or was not tested on."""
-    from registry.errors import format_count  # registry loads mmengine
+    from registry.wording import format_count  # registry loads mmengine
 
     data, seed = config["training"].get("dataset"), config["training"].get("seed")
     if data == "own":  # what the catalogue calls a user's data
