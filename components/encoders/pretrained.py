@@ -83,9 +83,7 @@ class Pretrained(BackboneEncoder):
 
     def _frozen_features(self, image: Tensor, last_layer: FrozenLayer | None) -> Tensor:
         """Return the maps after a further frozen layer, if any, from the cache where possible."""
-        is_fixed = self.frozen and not image.requires_grad and not is_exporting()
-        # without a feature cache, a compiled graph needs no break
-        if is_fixed and active_feature_cache() is not None:
+        if self.frozen and not image.requires_grad and not is_exporting() and _has_cache():
             return self._cached_features(image, last_layer)
         return _apply(last_layer, self._features(image))
 
@@ -137,6 +135,12 @@ class Pretrained(BackboneEncoder):
         if versions != self._key_memo[0]:
             self._key_memo = versions, fingerprint(self.backbone.state_dict(), self._settings)
         return self._key_memo[1]
+
+
+@torch.compiler.assume_constant_result  # type: ignore[untyped-decorator]
+def _has_cache() -> bool:
+    """Return whether a feature cache is active; without one, a compiled graph needs no break."""
+    return active_feature_cache() is not None
 
 
 def _apply(layer: FrozenLayer | None, maps: Tensor) -> Tensor:

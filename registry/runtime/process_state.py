@@ -36,6 +36,8 @@ def allow_open_files(count: int) -> Iterator[None]:
     try:
         import resource
     except ImportError:  # Windows has no such limit
+        resource = None  # type: ignore[assignment]
+    if resource is None:
         yield
         return
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -257,11 +257,14 @@ def _match_layers(module: nn.Module, saved: State) -> dict[str, str]:
 
 def _match(own: State, saved: State, prefix: str, saved_prefix: str) -> dict[str, str]:
     keys = {key: saved_prefix + key.removeprefix(prefix) for key in own if key.startswith(prefix)}
-    forms = {stored: _form(value) for stored, value in saved.items()}
-    unfit = {_layer(key) for key, stored in keys.items() if forms.get(stored) != _form(own[key])}
+    unfit = {_layer(key) for key, stored in keys.items() if not _fits(saved.get(stored), own[key])}
     surplus = {_layer(stored) for stored in saved.keys() - keys.values()}  # such as a bias
     unfit |= {_layer(key) for key, stored in keys.items() if _layer(stored) in surplus}
     return {key: stored for key, stored in keys.items() if _layer(key) not in unfit}
+
+
+def _fits(saved: Tensor | None, own: Tensor) -> bool:
+    return saved is not None and _form(saved) == _form(own)
 
 
 def _form(tensor: Tensor) -> tuple[object, ...]:

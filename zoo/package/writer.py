@@ -196,9 +196,12 @@ def temporary_folders(dest: Path, suffixes: str = "staging|old") -> Sequence[Pat
 
 def find_unfinished(root: Path) -> Sequence[Path]:
     """Return the destinations below ``root``, existing or not, that have temporary folders."""
-    folders = (parent / name for parent, names, _ in root.walk() for name in names)
-    matches = ((path, TEMPORARY_FOLDER_PATTERN.fullmatch(path.name)) for path in folders)
-    return sorted({path.parent / match[1] for path, match in matches if match})
+    destinations = set()
+    for parent, folders, _ in os.walk(root):
+        for folder in folders:
+            if match := TEMPORARY_FOLDER_PATTERN.fullmatch(folder):
+                destinations.add(Path(parent) / match[1])
+    return sorted(destinations)
 
 
 def find_stale_folders(dest: Path) -> Sequence[Path]:

@@ -115,10 +115,7 @@ def _needs_no_network(static: Subjects, footage: Footage) -> bool:
     seconds = max(footage.num_frames / footage.fps, 1)
     is_steady = len(static.tracks) <= MAX_TRACKS_PER_SECOND * seconds
     has_small_subjects = is_steady and _measure_length(static, footage) < SMALL_LENGTH
-    frame = footage.picture_samples[len(footage.picture_samples) // 2].astype(np.float32)
-    hues = frame - frame.mean(axis=-1, keepdims=True)
-    is_monochrome = bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
-    return has_small_subjects or is_monochrome or _is_tiny(footage)
+    return has_small_subjects or _is_monochrome(footage) or _is_tiny(footage)
 
 
 def _measure_length(static: Subjects, footage: Footage) -> float:
@@ -128,6 +125,12 @@ def _measure_length(static: Subjects, footage: Footage) -> float:
     lengths = np.concatenate([track.boxes[:, 2:].max(axis=1) for track in static.tracks])
     side = min(footage.picture_samples.shape[1:3]) * footage.small.scale
     return float(np.nanpercentile(lengths, LENGTH_PERCENTILE) / side)
+
+
+def _is_monochrome(footage: Footage) -> bool:
+    frame = footage.picture_samples[len(footage.picture_samples) // 2].astype(np.float32)
+    hues = frame - frame.mean(axis=-1, keepdims=True)
+    return bool(hues.std(axis=(0, 1)).mean() < MIN_COLOUR)
 
 
 def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:
