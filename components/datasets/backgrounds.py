@@ -1,5 +1,7 @@
 """Pairs of frames with the background of their clip, from which the subject is removed."""
 
+from __future__ import annotations
+
 import hashlib
 from collections.abc import Sequence
 from functools import cached_property

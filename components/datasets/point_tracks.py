@@ -1,5 +1,7 @@
 """Keyframes of clips, with points that are chosen and followed without labels."""
 
+from __future__ import annotations
+
 import hashlib
 from typing import TYPE_CHECKING, Any
 

@@ -1,5 +1,7 @@
 """Views of a subject and of its surroundings, from which a student learns to find it."""
 
+from __future__ import annotations
+
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
 

@@ -1,5 +1,7 @@
 """Find the subject by pretrained features, whatever the camera does."""
 
+from __future__ import annotations
+
 from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any

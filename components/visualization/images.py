@@ -1,5 +1,7 @@
 """Convert image tensors to arrays for display, and write them as PNG."""
 
+from __future__ import annotations
+
 import io
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

@@ -1,5 +1,7 @@
 """Draw landmarks, limbs and names on an image."""
 
+from __future__ import annotations
+
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING

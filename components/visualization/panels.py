@@ -1,5 +1,7 @@
 """Panels of a run: the training images, and the model's intermediate results, in columns."""
 
+from __future__ import annotations
+
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

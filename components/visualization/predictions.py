@@ -1,5 +1,7 @@
 """Draw a trained model's predictions on a dataset: landmarks, errors and forecasts."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 

@@ -7,6 +7,8 @@ digest, so an interrupted installation never pairs a package with the origin of 
 Listing them needs neither torch nor mmengine; the architecture check imports both.
 """
 
+from __future__ import annotations
+
 import hashlib
 import json
 import os

@@ -1,5 +1,7 @@
 """Safetensors files as bytes, so that what is parsed is what a digest has verified."""
 
+from __future__ import annotations
+
 import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
