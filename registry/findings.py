@@ -63,10 +63,7 @@ class Finding(str):
 
     def to_dict(self) -> dict[str, Any]:
         """Return ``code``, ``severity``, ``message`` and ``values`` as plain data, for JSON."""
-        text = json.dumps(
-            self.values, default=lambda v: v.tolist() if hasattr(v, "tolist") else str(v)
-        )
-        values = json.loads(text, parse_constant=str)
+        values = json.loads(json.dumps(self.values, default=_to_plain), parse_constant=str)
         return {
             "code": self.code,
             "severity": self.severity,
@@ -147,3 +144,7 @@ def find_user_stacklevel() -> int:
     while frame and frame.f_globals.get("__name__", "").partition(".")[0] in INNER_PACKAGES:
         level, frame = level + 1, frame.f_back
     return level
+
+
+def _to_plain(value: Any) -> Any:
+    return value.tolist() if hasattr(value, "tolist") else str(value)

@@ -178,13 +178,8 @@ class Poses(MapStyleDataset):
         if skeleton is not None and not edges:
             if stated_limbs is None:
                 stated_limbs = named_edges(labels.names, labels.edges)
-            elif skeleton != "auto" and (
-                unknown := [n for n in chain(*stated_limbs) if n not in names]
-            ):
-                raise ValueError(
-                    f"datasets/poses: '{skeleton}' names {unknown[0]!r}, which is no keypoint of "
-                    f"'{source}'. Use these names: {', '.join(names)}."
-                )
+            elif skeleton != "auto":
+                _check_limbs(stated_limbs, names, skeleton, source)
             limbs = tuple(limb for limb in stated_limbs if set(limb) <= set(self.keypoint_names))
         self.edges = tuple(keypoint_indices(self.keypoint_names, limb) for limb in limbs)
         if skeleton == "auto" and not self.edges:
@@ -347,3 +342,13 @@ def _read_limbs(skeleton: str | None, source: str) -> list[tuple[str, str]] | No
         annotated = Path(source, SKELETON_FILE)
         return read_skeleton(annotated) if annotated.is_file() else None
     return None if skeleton is None else read_skeleton(Path(skeleton))
+
+
+def _check_limbs(
+    limbs: list[tuple[str, str]], names: tuple[str, ...], skeleton: str, source: str
+) -> None:
+    if unknown := [name for limb in limbs for name in limb if name not in names]:
+        raise ValueError(
+            f"datasets/poses: '{skeleton}' names {unknown[0]!r}, which is no keypoint of "
+            f"'{source}'. Use these names: {', '.join(names)}."
+        )

@@ -170,13 +170,7 @@ class Motion:
             for track, boxes in zip(tracks, crops)
         ]
         if multiple:
-            tracks_per_frame = sum(len(track.blobs) for track in tracks) / footage.num_frames
-            num_merged = sum(track.merged for track in tracks)
-            notes.append(
-                f"about {max(round(tracks_per_frame), 2)} subjects move at a time. Each is a "
-                f"separate clip while it stays apart from the others: {len(tracks)} clips, "
-                f"{num_merged} of which end where two meet." + f" {LABELS_HINT}" * bool(num_merged)
-            )
+            notes.append(_describe_several(tracks, footage.num_frames))
         else:
             notes += describe_absence(subjects, footage.num_frames, bool(found.occluders))
         notes += _describe_size(tracks, scale)
@@ -269,6 +263,16 @@ def _find_unsure(track: Track, crops: Array, occluders: Mapping[int, Sequence[Bl
     if len(jumps) < MAX_JUMP_FRACTION * len(steps):
         unsure += (track.start + jumps).tolist()
     return unsure
+
+
+def _describe_several(tracks: Sequence[Track], num_frames: int) -> str:
+    tracks_per_frame = sum(len(track.blobs) for track in tracks) / num_frames
+    num_merged = sum(track.merged for track in tracks)
+    return (
+        f"about {max(round(tracks_per_frame), 2)} subjects move at a time. Each is a separate "
+        f"clip while it stays apart from the others: {len(tracks)} clips, {num_merged} of "
+        "which end where two meet." + (f" {LABELS_HINT}" if num_merged else "")
+    )
 
 
 def _describe_size(tracks: Sequence[Track], scale: float) -> list[str]:

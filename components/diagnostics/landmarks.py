@@ -61,12 +61,7 @@ def measure_landmarks(
     duplicate = np.asarray(np.tril(separation < MIN_RMS_SEPARATION, -1).any(axis=1))
     on_background = np.zeros(points.shape[:2], bool)
     for row, foreground in foregrounds:
-        height, width = foreground.mask.shape
-        radius = max(round(foreground.margin * max(height, width)), 1)
-        disc = cv2.getStructuringElement(cv2.MORPH_ELLIPSE, (2 * radius + 1, 2 * radius + 1))
-        dilated = cv2.dilate(foreground.mask.astype(np.uint8), disc)
-        x, y = ((np.nan_to_num(points[row].T, nan=-1) + 1) / 2 * [[width], [height]]).astype(int)
-        on_background[row] = dilated[y.clip(0, height - 1), x.clip(0, width - 1)] == 0
+        on_background[row] = _is_on_background(points[row], foreground)
     spread = 100 * float(np.sqrt(np.mean(motion**2))) / 2  # the image is 2 wide
     return LandmarkHealth(motion < MIN_RMS_MOTION, duplicate, on_background, spread)
 
@@ -74,3 +69,12 @@ def measure_landmarks(
 def _rms_length(offsets: Array) -> Array:
     """Return the root mean square length over the first axis."""
     return np.sqrt((offsets**2).sum(axis=-1).mean(axis=0))
+
+
+def _is_on_background(points: Array, foreground: Foreground) -> Array:
+    height, width = foreground.mask.shape
+    radius = max(round(foreground.margin * max(height, width)), 1)
+    disc = cv2.getStructuringElement(cv2.MORPH_ELLIPSE, (2 * radius + 1, 2 * radius + 1))
+    dilated = cv2.dilate(foreground.mask.astype(np.uint8), disc)
+    x, y = ((np.nan_to_num(points.T, nan=-1) + 1) / 2 * [[width], [height]]).astype(int)
+    return dilated[y.clip(0, height - 1), x.clip(0, width - 1)] == 0

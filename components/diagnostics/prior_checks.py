@@ -54,7 +54,8 @@ def check_prior(pipeline: Any, datasets: LazyDatasets) -> Iterator[Finding]:
     if placement.keeps_places:
         subjects = locate_subjects(frames) if placement.frames and is_frames(frames) else None
         problems.append(_check_place(poses, subjects, prior.keypoint_names))
-        problems += _check_proportions(placement), _check_crops(placement)
+        problems.append(_check_proportions(placement))
+        problems.append(_check_crops(placement))
     near_prior: Any = BOTTLENECKS.get("bottlenecks/near_prior")
     if any(isinstance(part, near_prior) for part in pipeline.modules()):
         problems.append(_check_scatter(poses))
@@ -171,10 +172,7 @@ def _check_proportions(placement: Placement) -> Finding | None:
 
 
 def _check_scatter(poses: Array) -> Finding | None:
-    variance = poses.var(axis=0).sum(axis=-1).mean()
-    squared_radius = poses.mean(axis=0).var(axis=0).sum()
-    # the RMS distance of the poses (N, K, 2) from their mean, in RMS radii of that mean
-    scatter = float(np.sqrt(variance / np.maximum(squared_radius, np.finfo(np.float32).eps)))
+    scatter = measure_scatter(poses)
     if scatter <= MAX_SCATTER:
         return None
     message = (
@@ -184,6 +182,13 @@ def _check_scatter(poses: Array) -> Finding | None:
         "instead, with the same data and num_keypoints={count} num_landmarks=40."
     )
     return Finding("prior_scattered", message, scatter=scatter, count=poses.shape[1])
+
+
+def measure_scatter(poses: Array) -> float:
+    """Return the RMS distance of poses (N, K, 2) from their mean, in RMS radii of that mean."""
+    variance = poses.var(axis=0).sum(axis=-1).mean()
+    squared_radius = poses.mean(axis=0).var(axis=0).sum()
+    return float(np.sqrt(variance / np.maximum(squared_radius, np.finfo(np.float32).eps)))
 
 
 def _box_around(poses: Array) -> Array:

@@ -53,11 +53,15 @@ class LandmarkFeatures(nn.Module):
             projected = self.project(torch.cat((features, colours), dim=1))
             weight = pose.drawn**self.sharpness
         else:  # those of a backbone are coarser
-            # as `project` of the enlarged features and the colours, but they are projected first
-            of_features, of_colours = self.project.weight.split((features.shape[1], 3), dim=1)
-            coarse = F.conv2d(features, of_features, self.project.bias)
-            projected = F.interpolate(coarse, size, mode="bilinear") + F.conv2d(colours, of_colours)
+            projected = self._project_coarse(features, colours)
             floor = MIN_POWER ** (1 / max(self.sharpness, 1))
             weight = F.threshold(pose.drawn, floor, 0.0) ** self.sharpness
         weight = weight / weight.sum(dim=(-2, -1), keepdim=True).clamp_min(MIN_WEIGHT)
         return Encoding(codes=pool_parts(weight, projected, "sum"))
+
+    def _project_coarse(self, features: Tensor, colours: Tensor) -> Tensor:
+        """Return ``project`` of the enlarged features and the colours; it projects them first."""
+        of_features, of_colours = self.project.weight.split((features.shape[1], 3), dim=1)
+        coarse = F.conv2d(features, of_features, self.project.bias)
+        enlarged = F.interpolate(coarse, colours.shape[-2:], mode="bilinear")
+        return enlarged + F.conv2d(colours, of_colours)

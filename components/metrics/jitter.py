@@ -55,10 +55,7 @@ class Jitter(StillBaseline):
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
-        rows = {key: row for row, key in enumerate(map(split_frame_number, self.names)) if key}
-        # the indices (N, 3) of the frames before, at and after each scored frame
-        around = ([rows.get((clip, i + step)) for step in (-1, 0, 1)] for clip, i in rows)
-        triples = np.array([each for each in around if None not in each], int)
+        triples = _consecutive_triples(self.names)
         if not len(triples):
             raise ValueError(
                 "metrics/jitter: no three consecutive frames of a clip are evaluated. "
@@ -78,6 +75,20 @@ class Jitter(StillBaseline):
             if len(values):
                 row["extra"][name] = float(values.mean())
         return {"metric": "jitter", "unit": UNITS["image"], **row}
+
+
+def _consecutive_triples(names: list[str]) -> Array:
+    """Return the indices (N, 3) of the frames before, at and after each scored frame."""
+    indices: dict[tuple[str, int], int] = {}
+    for index, name in enumerate(names):
+        if key := split_frame_number(name):
+            indices[key] = index
+    triples = [
+        (indices[clip, i - 1], index, indices[clip, i + 1])
+        for (clip, i), index in indices.items()
+        if (clip, i - 1) in indices and (clip, i + 1) in indices
+    ]
+    return np.array(triples, int).reshape(-1, 3)
 
 
 def _finite_differences(points: list[Array], triples: Array) -> tuple[Array, Array]:

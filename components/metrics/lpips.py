@@ -69,13 +69,7 @@ def lpips_network(trunk: str) -> nn.Module:
         read_weights(Path(lpips.__file__).parent / "weights/v0.1/alex.pth"), strict=False
     )
     if state is None:
-        # He-scaled filters from a fixed seed, the same in every run and process
-        generator = torch.Generator().manual_seed(19)
-        for parameter in network.net.parameters():
-            if parameter.ndim == 4:
-                parameter.data.normal_(0, (2 / parameter[0].numel()) ** 0.5, generator=generator)
-            else:
-                parameter.data.zero_()
+        _init_random(network.net)
     else:
         try:
             network.net.load_state_dict(state)
@@ -101,3 +95,14 @@ def _load_trunk_weights(source: str) -> dict[str, Tensor]:
         raise ConfigError(
             f"{source}: not AlexNet weights with torchvision's names: no {error}."
         ) from error
+
+
+def _init_random(trunk: nn.Module) -> None:
+    """Draw He-scaled filters from a fixed seed, the same in every run and process."""
+    generator = torch.Generator().manual_seed(19)
+    for parameter in trunk.parameters():
+        if parameter.ndim == 4:
+            scale = (2 / parameter[0].numel()) ** 0.5
+            parameter.data.normal_(0, scale, generator=generator)
+        else:
+            parameter.data.zero_()

@@ -278,12 +278,7 @@ class Articulated(RenderingPipeline):
         def render(new_pose: Landmarks) -> Outputs:
             outputs = _put_before(compose(new_pose), background)
             image = need(outputs, "render")
-            # a mask (B, 1, H, W) around all that differs, found at the size of the hole
-            differences = (image.detach() - unmoved).abs().amax(dim=1, keepdim=True)
-            differences = shrink(differences, hole.shape[-2:])
-            changed = dilate((differences / MIN_CHANGE - 1).clamp(0, 1), CHANGE_MARGIN)
-            changed = F.avg_pool2d(changed, 5, stride=1, padding=2, count_include_pad=False)
-            changed = F.interpolate(changed, image.shape[-2:], mode="bilinear")
+            changed = _find_changes(image.detach(), unmoved, hole.shape[-2:])
             return replace(outputs, render=torch.lerp(source.expand_as(image), image, changed))
 
         return render
@@ -304,3 +299,11 @@ def to_picture(maps: Tensor, crops: Tensor, pictures: Tensor) -> Tensor:
     height, width = (max(round(factor * side), 1) for side in pictures.shape[-2:])
     cells = plane(height, width, like=maps)
     return warp(maps, torch.stack([windows.apply(windows.invert(crop), cells) for crop in crops]))
+
+
+def _find_changes(images: Tensor, unmoved: Tensor, size: Sequence[int]) -> Tensor:
+    """Return a mask (B, 1, H, W) around all that differs between two renders, found at a size."""
+    differences = shrink((images - unmoved).abs().amax(dim=1, keepdim=True), size)
+    changed = dilate((differences / MIN_CHANGE - 1).clamp(0, 1), CHANGE_MARGIN)
+    changed = F.avg_pool2d(changed, 5, stride=1, padding=2, count_include_pad=False)
+    return F.interpolate(changed, images.shape[-2:], mode="bilinear")

@@ -155,12 +155,7 @@ class Ensemble(Detector):
         if unsure.any():
             step = self.predict_thresholds.tta_rotation_step
             better = self.decode([(1.0, self._add_rotations(images[unsure], maps[unsure], step))])
-            changes: dict[str, Any] = {  # the rows of the unsure images are replaced
-                field.name: old.index_put((unsure,), getattr(better, field.name).to(old))
-                for field in fields(found)
-                if isinstance(old := getattr(found, field.name), Tensor)
-            }
-            found = replace(found, **changes)
+            found = _replace_rows(found, unsure, better)
         return Outputs(landmarks=found)
 
     def members(self, images: Tensor) -> Members:
@@ -192,15 +187,7 @@ class Ensemble(Detector):
         weighted = [maps if weight == 1 else weight * maps for weight, maps in members]
         logits = sum(weighted[1:], weighted[0])
         if guides is not None:
-            # Lower those logits (B, K, h, w) that are far from the points (B, K, 2).
-            along_y, along_x = (
-                ((axis(size, like=guides) - points[..., None]).abs() / GUIDE_RADIUS - 1)
-                .relu()
-                .square()
-                for size, points in zip(logits.shape[-2:], guides.unbind(dim=-1)[::-1])
-            )
-            penalties = along_y[..., None] + along_x[..., None, :]
-            logits = logits - penalties.clamp_max_(MAX_GUIDE_PENALTY)
+            logits = _guide(logits, guides)
         elif self.prior is not None:
             logits = self.prior(logits)
         landmarks = self.bottleneck(logits)
@@ -213,3 +200,22 @@ class Ensemble(Detector):
             mass = torch.stack(masses).sum(dim=0)
             score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
         return mass, score.clamp_min(MIN_SCORE)
+
+
+def _guide(logits: Tensor, guides: Tensor) -> Tensor:
+    """Lower those logits (B, K, h, w) that are far from the points (B, K, 2)."""
+    along_y, along_x = (
+        ((axis(size, like=guides) - points[..., None]).abs() / GUIDE_RADIUS - 1).relu().square()
+        for size, points in zip(logits.shape[-2:], guides.unbind(dim=-1)[::-1])
+    )
+    return logits - (along_y[..., None] + along_x[..., None, :]).clamp_max_(MAX_GUIDE_PENALTY)
+
+
+def _replace_rows(landmarks: Landmarks, rows: Tensor, others: Landmarks) -> Landmarks:
+    """Return the landmarks with ``others`` in the images that a mask (B,) selects."""
+    changes: dict[str, Any] = {
+        field.name: old.index_put((rows,), getattr(others, field.name).to(old))
+        for field in fields(landmarks)
+        if isinstance(old := getattr(landmarks, field.name), Tensor)
+    }
+    return replace(landmarks, **changes)

@@ -156,7 +156,7 @@ class PoseForecast(Articulated):
         }
 
     def _copy_last(self, batch: Batch) -> Outputs:
-        outputs = self._roll_out(batch, lambda seen, steps: seen[:, -1:].expand(-1, steps, -1, -1))
+        outputs = self._roll_out(batch, _stand_still)
         if batch.frames is None:
             return outputs
         last = batch.frames[:, self.context - 1 : self.context]
@@ -365,3 +365,7 @@ def _interpolate(states: Tensor, times: Tensor) -> Tensor:
     times = times.to(states).clamp(0, len(states) - 1)
     before = times.long().clamp_max(len(states) - 2)
     return torch.lerp(states[before], states[before + 1], (times - before)[:, None, None])
+
+
+def _stand_still(states: Tensor, steps: int) -> Tensor:
+    return states[:, -1:].expand(-1, steps, -1, -1)

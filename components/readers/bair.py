@@ -84,9 +84,10 @@ class BAIR:
                         split=split,
                         file=f"{split}/{path.name}",
                     )
-            for folder in () if self.files[split] else self.folders[split]:
-                name = f"{split}/{folder.parent.name}/{folder.name}"
-                yield RawClip(name, partial(iter_clip_frames, folder), split, file=name)
+            if not self.files[split]:
+                for folder in self.folders[split]:
+                    name = f"{split}/{folder.parent.name}/{folder.name}"
+                    yield RawClip(name, partial(iter_clip_frames, folder), split, file=name)
 
 
 def _iter_trajectory(path: Path, start: int, length: int, camera: str) -> Iterator[Any]:

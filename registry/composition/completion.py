@@ -73,8 +73,7 @@ def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
         done, count = _complete(draft, former_count)
         omitted = find_omitted_counts(draft) if wanted else []
         if omitted and done.inferences:  # it may have got a head only for want of such an argument
-            with suppress(Exception, SystemExit):  # then it has no landmarks
-                count = _count(run_model(draft)) or count
+            count = _count_as_written(draft) or count
         if not count:  # a plugin that states no ports may require the number of its maps
             omitted = [key for key in omitted if _is_missing(done, key)]
         elif count in (wanted, *find_chosen_counts(draft.cfg)):
@@ -90,19 +89,14 @@ def complete(draft: Draft, before: Mapping[str, Any]) -> Draft:
 
 def _complete(draft: Draft, former_count: int) -> tuple[Draft, int]:
     """Return a completed copy of a draft, and the number of its landmarks; 0 if that is unknown."""
-    paths = find_parts(draft.cfg["model"])
-    values = (value for path in paths for value in draft.get_arguments(path).values())
-    was_incomplete = any(value is REQUIRED for value in values)
+    was_incomplete = _lacks_arguments(draft)
     with suppress(Exception, SystemExit):  # connecting the parts tells which one fails
         outputs = None if was_incomplete else run_model(draft)
         if not was_incomplete and _runs_as_meant(draft, outputs, former_count):
             return draft, _count(outputs)
     changed = _copy(draft)
     try:
-        # The inherited parts get the number of landmarks that the user wrote for a new one.
-        for path, node in find_parts(changed.cfg["model"]).items():
-            if node.get("num_landmarks") == former_count:
-                changed.set(f"{path}.num_landmarks", changed.num_landmarks)
+        _follow_count(changed, former_count)
         connect(changed)
     except (Exception, SystemExit) as error:  # a plugin may fail in any way
         is_stated = isinstance(error, MisfitError) and error.is_stated
@@ -126,6 +120,12 @@ def _copy(draft: Draft) -> Draft:
 
 def _count(outputs: Outputs | None) -> int:
     return outputs.landmarks.xy.shape[1] if outputs and outputs.landmarks else 0
+
+
+def _count_as_written(draft: Draft) -> int:
+    with suppress(Exception, SystemExit):  # then it has no landmarks
+        return _count(run_model(draft))
+    return 0
 
 
 def _count_wanted_landmarks(draft: Draft, before: Mapping[str, Any], former_count: int) -> int:
@@ -202,6 +202,12 @@ def can_run(draft: Draft) -> bool:
     return True
 
 
+def _lacks_arguments(draft: Draft) -> bool:
+    paths = find_parts(draft.cfg["model"])
+    values = (value for path in paths for value in draft.get_arguments(path).values())
+    return any(value is REQUIRED for value in values)
+
+
 def _runs_as_meant(draft: Draft, outputs: Outputs | None, former_count: int) -> bool:
     """Return whether built-in parts that run together give the landmarks that were asked for."""
     landmarks = outputs.landmarks if outputs else None
@@ -214,3 +220,10 @@ def _runs_as_meant(draft: Draft, outputs: Outputs | None, former_count: int) -> 
         return False
     stated = [get_node(draft.cfg, k) for k in draft.written or () if k.endswith(COUNT_ARGUMENTS)]
     return landmarks.xy.shape[1] in (former_count or draft.num_landmarks, *stated)
+
+
+def _follow_count(draft: Draft, former_count: int) -> None:
+    """Give the inherited parts the number of landmarks that the user wrote for a new one."""
+    for path, node in find_parts(draft.cfg["model"]).items():
+        if node.get("num_landmarks") == former_count:
+            draft.set(f"{path}.num_landmarks", draft.num_landmarks)

@@ -253,21 +253,11 @@ def override(
     changed, options = apply_options(deepcopy(cfg), options)
     edits.append(Edit(cfg, dict(walk(options))))
     add_inferences(changed, drop_inherited_arguments(changed, edits))
-    # Remove the losses and metrics that a child or an option has set to None.
-    for parts in (changed.get("losses"), changed.get("evaluate", {}).get("metrics")):
-        if isinstance(parts, dict):
-            for name in [name for name, part in parts.items() if part is None]:
-                del parts[name]
+    _drop_removed_parts(changed)
     # an option also replaces the initial weights that a child names
     for changes in (written | options, options):
         init_from.drop_replaced_encoder(changed, changes)
-    # An optional dataset becomes required if an option says where its files are.
-    data = changed.get("data", {})
-    for key, value in options.items() if isinstance(data.get("optional"), list) else ():
-        words = key.split(".")
-        is_location = len(words) == 2 or words[-1] in LOCATION_KEYS or "/" in str(value)
-        if words[:2] in (["data", "fit"], ["data", "test"]) and is_location:
-            data["optional"] = [name for name in data["optional"] if name != words[1]]
+    _require_named_datasets(changed, options)
     return changed, options
 
 
@@ -314,3 +304,21 @@ def apply_options(
         if applied.get(f"train.{key}") and key not in cfg["train"] and key not in optimizer:
             (cfg["train"] if key == "muon" else optimizer)[key] = applied[f"train.{key}"]
     return cfg, applied
+
+
+def _drop_removed_parts(cfg: dict[str, Any]) -> None:
+    """Remove the losses and metrics that a child or an option has set to None."""
+    for parts in (cfg.get("losses"), cfg.get("evaluate", {}).get("metrics")):
+        if isinstance(parts, dict):
+            for name in [name for name, part in parts.items() if part is None]:
+                del parts[name]
+
+
+def _require_named_datasets(cfg: dict[str, Any], options: Mapping[str, Any]) -> None:
+    """Make an optional dataset required if an option says where its files are."""
+    optional = cfg.get("data", {}).get("optional")
+    for key, value in options.items() if isinstance(optional, list) else ():
+        words = key.split(".")
+        is_location = len(words) == 2 or words[-1] in LOCATION_KEYS or "/" in str(value)
+        if words[:2] in (["data", "fit"], ["data", "test"]) and is_location:
+            cfg["data"]["optional"] = [name for name in cfg["data"]["optional"] if name != words[1]]

@@ -24,15 +24,11 @@ def parse_value(text: str) -> Any:
     if word.lower() in KEYWORDS:
         return KEYWORDS[word.lower()]
     items = split_at_commas(word)
-    if len(items) > 1 or _is_enclosed(word):
-        items = items if len(items) > 1 else split_at_commas(word[1:-1])
-        return [parse_value(item) for item in (items if items[-1] else items[:-1])]
-    with suppress(ValueError, SyntaxError, TypeError):
-        value = ast.literal_eval(_DictCalls().visit(ast.parse(text.strip(), mode="eval")))
-        # Python would read 1j as a complex number, and 1#a as a number with a comment
-        if isinstance(value, (str, dict)) or (isinstance(value, (int, float)) and "#" not in text):
-            return value
-    return text
+    if len(items) == 1:
+        if not _is_enclosed(word):
+            return _parse_literal(text)
+        items = split_at_commas(word[1:-1])
+    return [parse_value(item) for item in (items if items[-1] else items[:-1])]
 
 
 def split_at_commas(text: str) -> list[str]:
@@ -84,3 +80,12 @@ class _DictCalls(ast.NodeTransformer):
             return node
         keys = [ast.Constant(keyword.arg) for keyword in node.keywords]
         return ast.Dict([*keys], [self.visit(keyword.value) for keyword in node.keywords])
+
+
+def _parse_literal(text: str) -> Any:
+    with suppress(ValueError, SyntaxError, TypeError):
+        value = ast.literal_eval(_DictCalls().visit(ast.parse(text.strip(), mode="eval")))
+        # Python would read 1j as a complex number, and 1#a as a number with a comment
+        if isinstance(value, (str, dict)) or (isinstance(value, (int, float)) and "#" not in text):
+            return value
+    return text

@@ -75,10 +75,7 @@ def _parse_setting(key: str, value: Any) -> Any:
     for index, node in enumerate(as_list(value)):
         check_has_type(node, path := f"{key}[{index}]")
         if node["type"] == "EMAHook":
-            check_keys(node, ("type", "momentum", "priority"), f"{path} (EMAHook)")
-            momentum = node.get("momentum", EMA_MOMENTUM)
-            if not isinstance(momentum, float) or not 0 < momentum < 1:
-                raise ConfigError(f"{path}: momentum must be between 0 and 1, not {momentum!r}.")
+            _check_ema_hook(node, path)
         elif key == "param_scheduler":
             _check_scheduler(node, path)
     return as_list(value)
@@ -231,3 +228,10 @@ def _check_scheduler(node: Mapping[str, Any], path: str) -> None:
             f"{path}: {node['type']} counts epochs, but training here has only iterations. Set "
             "by_epoch=False, without convert_to_iter_based, and give its steps in iterations."
         )
+
+
+def _check_ema_hook(node: Mapping[str, Any], path: str) -> None:
+    check_keys(node, ("type", "momentum", "priority"), f"{path} (EMAHook)")
+    momentum = node.get("momentum", EMA_MOMENTUM)
+    if not isinstance(momentum, float) or not 0 < momentum < 1:
+        raise ConfigError(f"{path}: momentum must be between 0 and 1, not {momentum!r}.")

@@ -47,6 +47,12 @@ MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
 _active: ContextVar[FeatureCache | None] = ContextVar("feature_cache", default=None)
 
 
+def cache_folder() -> Path:
+    """Return the folder of the feature cache; it need not exist."""
+    base = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "keypoint-zoo", "features")
+    return Path(os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") or base).expanduser()
+
+
 def memory_budget() -> int:
     """Return how many bytes of features a training may keep in memory.
 
@@ -104,9 +110,7 @@ class FeatureCache:
         self._memory: dict[Hashable, Tensor] = {}
         self._free_bytes = 0
         memory_budget()  # a wrong one is refused before any work
-        base = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "keypoint-zoo", "features")
-        # it need not exist
-        self.folder = Path(os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") or base).expanduser()
+        self.folder = cache_folder()
         self.say = say
         self.announced, self.writable = False, True
         self.enabled = os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") != "off"

@@ -62,11 +62,9 @@ def applicable_metrics(
     skipped = [name for name, m in metrics.items() if m.fits and datasets("fit") is None]
     notes = [f"no {', '.join(skipped)}: {datasets.absence('fit')}"] if skipped else []
     for name, metric in metrics.items():
-        if hasattr(metric, "_skipped_without_labels"):
-            first = iter_batches(datasets(split), range(min(len(datasets(split)), 1)), 1)
-            if any("keypoints" not in arrays for arrays in first):
-                skipped.append(name)
-                notes.append(f"no {name}: data.{split} has no labels")
+        if hasattr(metric, "_skipped_without_labels") and _lacks_labels(datasets(split)):
+            skipped.append(name)
+            notes.append(f"no {name}: data.{split} has no labels")
     return {name: metric for name, metric in metrics.items() if name not in skipped}, notes
 
 
@@ -92,6 +90,11 @@ def build_split_metrics(
                 + ", ".join(unpaired)
             )
     return metrics, notes
+
+
+def _lacks_labels(dataset: Any) -> bool:
+    batches = iter_batches(dataset, range(min(len(dataset), 1)), 1)
+    return any("keypoints" not in arrays for arrays in batches)
 
 
 def evaluate(

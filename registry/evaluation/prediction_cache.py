@@ -14,6 +14,7 @@ from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
 from registry.protocols import BatchPredictor
+from registry.type_aliases import Array
 
 CACHED_FIELDS = ("xy", "cov", "affine", "score")  # of Landmarks; their maps would fill the disk
 TOLERANCE = 1e-3  # between cached and recomputed landmarks; CPUs round differently
@@ -62,12 +63,7 @@ class PredictionCache:
         else:
             arrays = _read_file(file)
             if not self.verified:
-                if not np.abs(arrays["xy"] - self._predict(images)["xy"]).max() < TOLERANCE:
-                    raise ConfigError(
-                        f"the landmarks in '{self.folder}' are not those that this model finds "
-                        "now: the code has changed since. Delete that folder."
-                    )
-                self.verified = True
+                self._verify(arrays["xy"], images)
         fields: dict[str, Any] = {k: torch.tensor(v).to(images.device) for k, v in arrays.items()}
         return Outputs(landmarks=Landmarks(**fields))
 
@@ -75,6 +71,14 @@ class PredictionCache:
         landmarks = self.predictor(Batch(driving=images)).landmarks
         values = {name: getattr(landmarks, name) for name in CACHED_FIELDS}
         return {k: v.float().cpu().numpy() for k, v in values.items() if v is not None}
+
+    def _verify(self, cached_xy: Array, images: Tensor) -> None:
+        if not np.abs(cached_xy - self._predict(images)["xy"]).max() < TOLERANCE:
+            raise ConfigError(
+                f"the landmarks in '{self.folder}' are not those that this model finds now: the "
+                "code has changed since. Delete that folder."
+            )
+        self.verified = True
 
 
 def _read_file(file: Path) -> dict[str, Any]:

@@ -167,10 +167,14 @@ def keep_users_files(folder: Path) -> None:
         file = folder / name
         if not file.is_file():
             continue
-        # A path beside a file that is free, or has its content already.
-        endings = chain(["kept"], (f"kept_{number}" for number in count(2)))
-        paths = (file.with_stem(f"{file.stem}_{ending}") for ending in endings)
-        copy = next(p for p in paths if not p.exists() or filecmp.cmp(file, p, shallow=False))
+        copy = _name_copy(file)
         with atomic_write(copy) as temporary:
             shutil.copy(file, temporary)
         show(Finding("file_kept", KEPT, "note", file=file, copy=copy.name))
+
+
+def _name_copy(file: Path) -> Path:
+    """Return a path beside a file that is free, or has its content already."""
+    endings = chain(["kept"], (f"kept_{number}" for number in count(2)))
+    paths = (file.with_stem(f"{file.stem}_{ending}") for ending in endings)
+    return next(p for p in paths if not p.exists() or filecmp.cmp(file, p, shallow=False))

@@ -119,14 +119,8 @@ def _candidates(
     keep_blank: bool = False,
 ) -> tuple[list[FrameId], Array]:
     """Return evenly spaced frames of the clips, and their thumbnails."""
-    lengths = data.lengths[list(clips)]
-    starts = np.cumsum(lengths) - lengths
-    indices = evenly_spaced(int(lengths.sum()), limit)
-    positions = np.searchsorted(starts, indices, side="right") - 1
-    frames = [(clips[i], index - int(starts[i])) for i, index in zip(positions, indices)]
-    greys = (cv2.cvtColor(data.image(*frame), cv2.COLOR_RGB2GRAY) for frame in frames)
-    size = THUMBNAIL_SIZE_PX, THUMBNAIL_SIZE_PX
-    thumbnails = np.array([cv2.resize(grey, size, interpolation=cv2.INTER_AREA) for grey in greys])
+    frames = _sample_frames(data, clips, limit)
+    thumbnails = np.array([_thumbnail(data.image(*frame)) for frame in frames])
     keep = np.array([frame not in exclude for frame in frames], bool)
     if not keep_blank:
         sources = np.array([data.file(clip) for clip, _ in frames])
@@ -228,3 +222,16 @@ def find_blank_frames(thumbnails: Array) -> Array:
     if changed[~is_median].mean(axis=0).max() < MAX_STEADY_CHANGE:
         blank[~blank] = is_median
     return blank
+
+
+def _sample_frames(data: FrameStore, clips: Sequence[int], limit: int) -> list[FrameId]:
+    lengths = data.lengths[list(clips)]
+    starts = np.cumsum(lengths) - lengths
+    indices = evenly_spaced(int(lengths.sum()), limit)
+    positions = np.searchsorted(starts, indices, side="right") - 1
+    return [(clips[i], index - int(starts[i])) for i, index in zip(positions, indices)]
+
+
+def _thumbnail(image: Array) -> Array:
+    grey = cv2.cvtColor(image, cv2.COLOR_RGB2GRAY)
+    return cv2.resize(grey, (THUMBNAIL_SIZE_PX,) * 2, interpolation=cv2.INTER_AREA)

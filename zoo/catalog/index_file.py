@@ -126,17 +126,22 @@ def read_index(file: Path, provider: str, builtin: Index | None = None) -> Index
         benchmarks |= builtin.benchmarks
     entries = {}
     for name, row in content["entries"].items():
-        where = f"{file.name}: {name}"
-        if "method" in row and row["method"] not in methods:
-            raise IntegrityError(
-                f"{where}: there is no method {row['method']!r}. Describe it under 'methods'."
-            )
-        # A row gets what follows from its method and from the benchmarks of its scores.
-        scores = join_benchmarks(row.get("scores", ()), benchmarks, where)
-        paper = methods[row["method"]].paper if "method" in row else ""
-        completed = {"paper": paper, **row, "scores": scores}
+        completed = _complete_row(row, methods, benchmarks, f"{file.name}: {name}")
         entries[name] = _parse_entry(name, completed, file, provider)
     return Index(provider, entries, methods, benchmarks)
+
+
+def _complete_row(
+    row: Mapping[str, Any], methods: Mapping[str, Method], benchmarks: Mapping[str, Any], where: str
+) -> dict[str, Any]:
+    """Return a row with what follows from its method and from the benchmarks of its scores."""
+    if "method" in row and row["method"] not in methods:
+        raise IntegrityError(
+            f"{where}: there is no method {row['method']!r}. Describe it under 'methods'."
+        )
+    scores = join_benchmarks(row.get("scores", ()), benchmarks, where)
+    paper = methods[row["method"]].paper if "method" in row else ""
+    return {"paper": paper, **row, "scores": scores}
 
 
 def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -> Entry:

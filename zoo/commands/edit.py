@@ -42,9 +42,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
     add_shared(parser, "--box", "--crop", "--subject")
+    # Only a picture can be transparent, so it has more layers than a video.
     layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject", "all")
     text = "what to write, of a model with layers: %(choices)s; default: render"
-    # only a picture can be transparent
     add_shared(parser, "--layer", metavar="LAYER", choices=layers, help=text)
     add_shared(parser, "--device")
 

@@ -131,8 +131,9 @@ def run(
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
-        given = {"model": checkpoint, **arguments, "cfg_options": cfg_options, "launcher": None}
-        refuse_options("without a model, --table only prints a paper's scores", **given)
+        del arguments["launcher"]  # its default would count as given
+        reason = "without a model, --table only prints a paper's scores"
+        refuse_options(reason, model=checkpoint, cfg_options=cfg_options, **arguments)
         return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
     from registry.config.options import parse_options

@@ -63,14 +63,21 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     given = {key for key, value in filters.items() if value is not None} - {"namespace"}
     if pattern or exclude or given - {"method"}:
         return CommandResult(entries, _format_entries(entries))
-    groups = {m: [e for e in entries if e.method == name] for name, m in all_methods().items()}
-    methods = {method: members for method, members in groups.items() if members}
+    methods = _group_by_method(entries)
     if given:
         lines = [line for pair in methods.items() for line in ("", *_format_method(*pair))]
         return CommandResult(entries, lines[1:])
     method_names = _wrap(f"Methods: {', '.join(method.name for method in methods)}.")
     lines = [*_format_models(entries), *_format_configs(), *method_names, HINT]
     return CommandResult(entries, lines)
+
+
+def _group_by_method(entries: Sequence[Entry]) -> dict[Method, list[Entry]]:
+    groups = {
+        method: [entry for entry in entries if entry.method == name]
+        for name, method in all_methods().items()
+    }
+    return {method: members for method, members in groups.items() if members}
 
 
 def _format_configs() -> Iterator[str]:

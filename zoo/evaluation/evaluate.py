@@ -124,12 +124,7 @@ def score(
     if frames:
         cfg["data"] = _data_of_frames(model, cfg, frames, without_labels)
         cfg = load_config(cfg, {k: v for k, v in (options or {}).items() if k.startswith("data.")})
-        test = cfg["data"]["test"]
-        if test.get("labelled_only") and not (test.get("annotations") or is_prepared(test["root"])):
-            raise ConfigError(
-                f"'{test['root']}' has no labels to score on. Prepare it with its labels, or add "
-                "--without-labels."
-            )
+        _check_has_labels(cfg["data"]["test"])
     datasets = LazyDatasets(parse_section(cfg, "data"))
     start = None if run is None else read_start(run.state or checkpoint.load(run.checkpoint))
     if without_labels:
@@ -200,6 +195,14 @@ def _data_of_frames(
     return {**data, **splits, "optional": []}
 
 
+def _check_has_labels(node: Mapping[str, Any]) -> None:
+    if node.get("labelled_only") and not (node.get("annotations") or is_prepared(node["root"])):
+        raise ConfigError(
+            f"'{node['root']}' has no labels to score on. Prepare it with its labels, or add "
+            "--without-labels."
+        )
+
+
 def _warn_of_other_framing(model: Model, datasets: LazyDatasets) -> None:
     """Name the datasets in use whose frames are not made as the model's training frames were."""
     if model.preprocess is not None:
@@ -242,8 +245,7 @@ def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
     test_data = _identify_test_data(cfg["data"])
     metrics: dict[str, Any] = {}
     # a metric is named after the first config that has it, preferably one for a paper's dataset
-    files = SHIPPED_CONFIG_DIR.glob("*.py")  # those of the papers come first
-    for file in sorted(files, key=lambda f: (any(w in f.stem for w in NON_PAPER_DATA), f.stem)):
+    for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py"), key=_papers_first):
         other_cfg = read_config(file, {})
         same_data = _identify_test_data(other_cfg.get("data", {})) == test_data
         for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():
@@ -254,6 +256,10 @@ def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
             if metric["type"] in KEYPOINT_METRICS and applies and metric not in metrics.values():
                 metrics[f"{file.stem}:{name}"] = metric
     return metrics
+
+
+def _papers_first(file: Path) -> tuple[bool, str]:
+    return any(word in file.stem for word in NON_PAPER_DATA), file.stem
 
 
 def _identify_test_data(data: Mapping[str, Any]) -> tuple[Any, Any]:

@@ -98,15 +98,7 @@ class _StoredPredictions(nn.Module):
         names = need(batch, "name")
         first = need(batch, "frames")[:, 0] if self.context else need(batch, "source")
         for name, image in zip(names, first):
-            # Predictions are refused if their stored input differs from the present one.
-            file = self.folder / name / "seen" / "0000.png"
-            present = image.movedim(0, -1).float().cpu().numpy() * 255
-            stored = read_image(file) if file.is_file() else present
-            if stored.shape == present.shape and np.abs(stored - present).mean() > MAX_INPUT_CHANGE:
-                raise ConfigError(
-                    f"the test data have changed since '{file}' was written. Repeat the options of "
-                    "the first call, or give another folder."
-                )
+            self._check_input(self.folder / name / "seen" / "0000.png", image)
         per_item = [
             self._read_samples(self.folder / name / "drawn", target.shape[1:]) for name in names
         ]
@@ -118,6 +110,16 @@ class _StoredPredictions(nn.Module):
         if self.context:
             return Outputs(frames=predicted[:, 0], extra={"samples": predicted[:, 1:]})
         return Outputs(render=predicted[:, 0, 0])
+
+    def _check_input(self, file: Path, image: torch.Tensor) -> None:
+        """Refuse predictions whose stored input differs from the present one, (3, H, W)."""
+        present = image.movedim(0, -1).float().cpu().numpy() * 255
+        stored = read_image(file) if file.is_file() else present
+        if stored.shape == present.shape and np.abs(stored - present).mean() > MAX_INPUT_CHANGE:
+            raise ConfigError(
+                f"the test data have changed since '{file}' was written. Repeat the options of the "
+                "first call, or give another folder."
+            )
 
     def _read_samples(self, root: Path, shape: Sequence[int]) -> Any:
         """Return the forecasts (N, T, H, W, 3) in a folder, or in its subfolders."""

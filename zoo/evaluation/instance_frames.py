@@ -48,8 +48,8 @@ class PairedFrames(NamedTuple):
 
 def pair_frames(predictions: Poses, labels: Poses) -> PairedFrames:
     """Pair each labelled frame with its predictions; arguments and errors of `score_instances`."""
-    (found_title, found) = _load(predictions, "predictions")
-    (title, truth) = _load(labels, "labels")
+    found_title, found = _load(predictions, "predictions")
+    title, truth = _load(labels, "labels")
     is_array = isinstance(predictions, np.ndarray)
     if is_array or isinstance(labels, np.ndarray):
         if len(found.names) != len(truth.names):

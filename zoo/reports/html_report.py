@@ -157,6 +157,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
             page += [f"<h2>{heading}</h2><p>{explanation}</p>", html_image(image, heading)]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(predict_command(ref))}</pre>"]
     with claim_file(path):
+        # undecodable bytes of file names are escaped
         write_text(path, f"{html_page(title, page)}\n", errors="backslashreplace")
     return path, findings
 

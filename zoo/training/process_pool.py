@@ -3,7 +3,7 @@
 import multiprocessing
 import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import torch
@@ -73,11 +73,7 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
             process.start()
             processes.append(process)
             assigned.append((environment.get("CUDA_VISIBLE_DEVICES", ""), share))
-            for name, value in previous.items():
-                if value is None:
-                    os.environ.pop(name, None)
-                else:
-                    os.environ[name] = value
+            _restore_environment(previous)
         if not environments[0]:
             function(shares[0])
         for process in processes:
@@ -98,6 +94,14 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
             raise RunError("a process ended early. The same command continues.")
     if remaining:
         run_in_processes(function, remaining)
+
+
+def _restore_environment(previous: Mapping[str, str | None]) -> None:
+    for name, value in previous.items():
+        if value is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = value
 
 
 def _worker(

@@ -181,11 +181,8 @@ def _read_json(file: Path) -> tuple[list[str], Array]:
     values = np.full((len(poses), len(names), len(FIELDS)), np.nan, np.float32)
     width = min(WIDTHS)
     for row, column in np.ndindex(values.shape[:2]):
-        numbers = point = poses[row].get(names[column]) or []
-        if isinstance(point, dict):
-            fields = _fold_keys(point)
-            fields["visibility"] = next((fields[key] for key in SCORE_KEYS if key in fields), None)
-            numbers = [fields.get(key) for key in FIELDS]
+        point = poses[row].get(names[column]) or []
+        numbers = _list_numbers(point) if isinstance(point, dict) else point
         try:
             values[row, column, : len(numbers)] = [None if n == "" else n for n in numbers]
         except (ValueError, TypeError, OverflowError) as error:
@@ -246,6 +243,12 @@ def _split_poses(points: Pose) -> Iterator[Pose]:
             pose = {}
         pose[name] = record
     yield pose
+
+
+def _list_numbers(point: dict[str, Any]) -> list[Any]:
+    fields = _fold_keys(point)
+    fields["visibility"] = next((fields[key] for key in SCORE_KEYS if key in fields), None)
+    return [fields.get(key) for key in FIELDS]
 
 
 def _fold_keys(point: dict[str, Any]) -> dict[str, Any]:

@@ -75,13 +75,7 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
     """
     config_path = _find_config(Path(path))
     config = (_load_notes if config_path.name == _NOTES_FILE else _load_yaml)(config_path)
-    shape = _integers(config.get("kpt_shape"))
-    if len(shape) != 2 or shape[0] < 1 or shape[1] not in (2, 3):
-        raise ValueError(
-            f"'{config_path}' needs 'kpt_shape: [KEYPOINTS, 2 or 3]'. Is it a detection dataset?"
-        )
-    count, dims = shape
-    check_shape(config_path, 0, count)
+    count, dims = _keypoint_shape(config_path, config)
     names, columns_by_class = _keypoint_names(config_path, config, count)
     flip_pairs = _flip_pairs(config_path, config, count, columns_by_class)
     root = config_path.parent
@@ -195,6 +189,16 @@ def _integers(value: Any) -> list[int]:
     """Return a YAML list of natural numbers; an empty list for anything else."""
     valid = isinstance(value, list) and all(isinstance(v, str) and v.isdecimal() for v in value)
     return [int(v[:18]) for v in value] if valid else []
+
+
+def _keypoint_shape(path: Path, config: dict[str, Any]) -> tuple[int, int]:
+    shape = _integers(config.get("kpt_shape"))
+    if len(shape) != 2 or shape[0] < 1 or shape[1] not in (2, 3):
+        raise ValueError(
+            f"'{path}' needs 'kpt_shape: [KEYPOINTS, 2 or 3]'. Is it a detection dataset?"
+        )
+    check_shape(path, 0, shape[0])
+    return shape[0], shape[1]
 
 
 def _keypoint_names(

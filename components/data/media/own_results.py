@@ -54,10 +54,7 @@ def is_own_result(path: Path) -> bool:
         return True
     for suffix in DRAWN_FILE_SUFFIXES:
         if path.name.endswith(suffix):
-            # `predict` has written the table of this name, or was interrupted before that
-            folder, name = path.parent, path.name.removesuffix(suffix)
-            unfinished = f"{glob.escape(name)}_*landmarks.unfinished"
-            return os.path.isfile(folder / (name + TABLE_SUFFIX)) or any(folder.glob(unfinished))
+            return _has_points(path.parent, path.name.removesuffix(suffix))
     if path.name.endswith(OVERLAY_FOLDER_SUFFIX) and any(path.glob("*_landmarks.png")):
         return True
     return os.path.isfile(path / DIGEST_FILE)
@@ -73,6 +70,12 @@ def without_own_results(files: Sequence[Path]) -> list[Path]:
     files = [file for file in files if not is_claimed(file)]
     kept = [file for file in files if not (may_be_own_file(file.name) and is_own_result(file))]
     return kept or files
+
+
+def _has_points(folder: Path, name: str) -> bool:
+    """Return whether `predict` has written the table of a name, or was interrupted before that."""
+    unfinished = f"{glob.escape(name)}_*landmarks.unfinished"
+    return os.path.isfile(folder / (name + TABLE_SUFFIX)) or any(folder.glob(unfinished))
 
 
 def png_metadata(note: str = NOTE) -> PngInfo:

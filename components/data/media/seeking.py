@@ -55,11 +55,7 @@ class FrameCursor:
             self._position += 1
             if self._position > index:
                 image = self._convert(frame)
-                if not self.is_seekable:
-                    return image
-                # Times tell identical frames apart, as in a still scene or a looped clip.
-                is_same = not self._checksums or checksum(image) == self._checksums[index]
-                if is_same and time_ms == self._times_ms[index]:
+                if not self.is_seekable or self._is_expected(index, time_ms, image):
                     return image
                 break
         if not self.is_seekable:
@@ -71,6 +67,11 @@ class FrameCursor:
     def _seek(self, index: int) -> None:
         self._frames = self._decode(float(self._times_ms[index]) if index else 0)
         self._position = index
+
+    def _is_expected(self, index: int, time_ms: float, image: Pixels) -> bool:
+        # Times tell identical frames apart, as in a still scene or a looped clip.
+        is_same = not self._checksums or checksum(image) == self._checksums[index]
+        return is_same and time_ms == self._times_ms[index]
 
 
 def index_to_ms(index: int, fps: float) -> float:

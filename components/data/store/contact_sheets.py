@@ -56,6 +56,13 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
     return paths
 
 
+def draw_outline(image: np.ndarray, mask: np.ndarray) -> np.ndarray:
+    """Return an image (H, W, 3) uint8 with a line around its mask (H, W), from 0 to 1."""
+    inside = (mask >= 0.5).astype(np.uint8)
+    is_outline = cv2.dilate(inside, np.ones((3, 3), np.uint8)) > inside
+    return np.where(is_outline[..., None], np.array(OUTLINE_COLOUR, np.uint8), image)
+
+
 def _draw_candidates(store: FrameStore, clip: int) -> list[np.ndarray]:
     """Return a title and a row with all subjects of a clip's shot; nothing if it has only one."""
     finding = store.finding(clip)
@@ -94,9 +101,7 @@ def _draw_tile(store: FrameStore, clip: int, t: int) -> np.ndarray:
     left, top = (TILE_SIZE - width) // 2, (TILE_SIZE - height) // 2
     image = cv2.resize(store.image(clip, t), (width, height), interpolation=cv2.INTER_AREA)
     if (mask := store.subject_mask(clip, t, (height, width))) is not None:
-        inside = (mask >= 0.5).astype(np.uint8)  # it gets a line around it
-        is_outline = cv2.dilate(inside, np.ones((3, 3), np.uint8)) > inside
-        image = np.where(is_outline[..., None], np.array(OUTLINE_COLOUR, np.uint8), image)
+        image = draw_outline(image, mask)
     tile = _blank_tile()
     tile[top : top + height, left : left + width] = image
     xy, annotated = store.points(clip, t)

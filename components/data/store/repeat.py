@@ -178,11 +178,7 @@ def recall_notes(database: sqlite3.Connection, labels: RawClip) -> list[str] | N
         return None
     digest, notes = row
     if digest is None:  # see `adopt_searches`
-        query = """SELECT f.name, points FROM clips c JOIN frames f
-                   ON f.number BETWEEN c.first AND c.first + c.frames - 1
-                   WHERE file = ? AND points IS NOT NULL"""
-        stored = database.execute(query, (labels.file,))
-        return [] if sorted(stored) == sorted(_list_points(labels)) else None
+        return [] if _has_points(database, labels) else None
     if digest != _digest(database, labels):
         return None
     return list(map(_restore_note, json.loads(notes)))
@@ -199,6 +195,13 @@ def _digest(database: sqlite3.Connection, labels: RawClip) -> str:
     findings = [json.loads(record) for (record,) in database.execute(query, (labels.file,))]
     content = json.dumps([labels.name, labels.identity, _list_points(labels), findings])
     return hashlib.sha256(content.encode()).hexdigest()
+
+
+def _has_points(database: sqlite3.Connection, labels: RawClip) -> bool:
+    query = """SELECT f.name, points FROM clips c JOIN frames f
+               ON f.number BETWEEN c.first AND c.first + c.frames - 1
+               WHERE file = ? AND points IS NOT NULL"""
+    return sorted(database.execute(query, (labels.file,))) == sorted(_list_points(labels))
 
 
 def _restore_note(note: str | dict[str, Any]) -> str:

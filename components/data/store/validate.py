@@ -71,10 +71,8 @@ def validate_store(root: str | Path) -> ValidationReport:
             missing += frames
             for number, *window, image, checksum, text in rows:
                 missing -= 1
-                if image is not None:
-                    decoded = cv2.imdecode(np.frombuffer(image, np.uint8), cv2.IMREAD_GRAYSCALE)
-                    if zlib.crc32(image) != checksum or decoded is None:
-                        damaged.append(f"frame {number - first} of '{name}'")
+                if image is not None and not _is_intact(image, checksum):
+                    damaged.append(f"frame {number - first} of '{name}'")
                 if text is not None:
                     labelled[split] += 1
                     xy = to_normalized(parse_points(text), fit_affine((0, 0), crop=tuple(window)))
@@ -115,6 +113,11 @@ def validate_store(root: str | Path) -> ValidationReport:
         for a, b, count, example in about.get("shared", [])
     ]
     return ValidationReport(about, splits, errors, notes, skipped)
+
+
+def _is_intact(image: bytes, checksum: int) -> bool:
+    decoded = cv2.imdecode(np.frombuffer(image, np.uint8), cv2.IMREAD_GRAYSCALE)
+    return zlib.crc32(image) == checksum and decoded is not None
 
 
 def _count_splits(

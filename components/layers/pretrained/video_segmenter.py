@@ -63,12 +63,7 @@ class VideoSegmenter:
             model = load_model(Sam2VideoModel, folder, resize_config(config, self.image_size))
         self.model = model.to(device)
         self.model.num_maskmem = min(NUM_MEMORIES, self.model.num_maskmem)
-        # The library spends a tenth of each step on position embeddings; once a size is enough.
-        encoder = self.model.vision_encoder
-        sines = encoder.neck.position_encoding
-        sines.forward = cache(sines.forward)
-        if hasattr(encoder.backbone, "_get_pos_embed"):
-            encoder.backbone._get_pos_embed = cache(encoder.backbone._get_pos_embed)
+        _cache_position_embeddings(self.model.vision_encoder)
         self._session: Any = None
 
     def start(self, image: Array, corners: Sequence[Array], points: Sequence[Array]) -> Array:
@@ -114,3 +109,11 @@ class VideoSegmenter:
         forgotten = step - self.model.config.max_object_pointers_in_encoder
         session.output_dict_per_obj[OBJECT]["non_cond_frame_outputs"].pop(forgotten, None)
         return logits.float().cpu().numpy()
+
+
+def _cache_position_embeddings(encoder: Any) -> None:
+    """Compute these once for each size; the library spends a tenth of each step on them."""
+    sines = encoder.neck.position_encoding
+    sines.forward = cache(sines.forward)
+    if hasattr(encoder.backbone, "_get_pos_embed"):
+        encoder.backbone._get_pos_embed = cache(encoder.backbone._get_pos_embed)

@@ -79,10 +79,8 @@ class ClipDriver:
         if pose is None:
             self._warn_once(LOST)
             return self._placed
-        if last is not None and last is not self._anchor:
-            new, old = pose.extra["window"][0], last.extra["window"][0]
-            if ((new[:, 2] - old[:, 2]).abs() > 2 * MAX_JUMP * old.diagonal()).any():
-                self._warn_once(JUMPED)
+        if last is not None and last is not self._anchor and _is_far(pose, last):
+            self._warn_once(JUMPED)
         if self._is_anchored and self._anchor is None:
             self._anchor = pose
         self._placed = place_pose(pose, self._source_pose, self._anchor)
@@ -132,3 +130,8 @@ def _blend(first: Landmarks, last: Landmarks, share: float) -> Landmarks:
     blended = {name: torch.lerp(first.extra[name], last.extra[name], share) for name in BLENDED}
     xy = torch.lerp(first.xy, last.xy, share)
     return replace(nearer, xy=xy, extra={**nearer.extra, **blended})
+
+
+def _is_far(pose: Landmarks, last: Landmarks) -> bool:
+    new, old = pose.extra["window"][0], last.extra["window"][0]
+    return bool(((new[:, 2] - old[:, 2]).abs() > 2 * MAX_JUMP * old.diagonal()).any())

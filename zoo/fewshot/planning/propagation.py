@@ -147,14 +147,7 @@ def open_propagated(
         write_labels(file, add_poses(store, labels, found))
         count = f"{len(found)} of {len(keyframes.unlabelled)}"
         write_line(f"found the labelled pose again in {count} other frames")
-        is_lost = np.isnan(list(found.values())).all(axis=(0, 2))
-        is_lost &= np.isfinite(labels.xy).any(axis=(0, 2))
-        if names := ", ".join(np.array(labels.names)[is_lost]):
-            message = (
-                "{names} could not be followed, and will get low scores. Label another frame, or "
-                "widen the crops if they cut it off."
-            )
-            write_line(Finding("lost_keypoints", message, names=names))
+        _warn_of_lost_points(labels, np.stack(list(found.values())))
     return file, FrameStore(store.root, annotations=str(file))
 
 
@@ -218,6 +211,17 @@ def _pixel_patches(image: Array) -> Tensor:
     small = F.adaptive_avg_pool2d(torch.from_numpy(image).movedim(-1, 0) / 255, GRID_SIZE)
     padded = F.pad(small, [PATCH_SIZE // 2] * 4, mode="replicate")
     return F.unfold(padded, PATCH_SIZE).view(-1, GRID_SIZE, GRID_SIZE)
+
+
+def _warn_of_lost_points(labels: Labels, found: Array) -> None:
+    is_lost = np.isnan(found).all(axis=(0, 2)) & np.isfinite(labels.xy).any(axis=(0, 2))
+    if is_lost.any():
+        message = (
+            "{names} could not be followed, and will get low scores. Label another frame, or "
+            "widen the crops if they cut it off."
+        )
+        names = ", ".join(np.array(labels.names)[is_lost])
+        write_line(Finding("lost_keypoints", message, names=names))
 
 
 def _warn_of_whole_frames(store: FrameStore, labels: Labels) -> None:

@@ -118,9 +118,7 @@ def train_head(
             batch_size = settings.batch_factor * cfg["train"]["batch_size"]
             num_views = min(settings.num_views, settings.head_iterations * batch_size)
             options["model.num_views"] = math.ceil(num_views / len(plan.labels)) * len(labels)
-        file = (run.folder(stage - 1) if stage else run.path.with_name(INIT_DIR)) / HEAD_FILE
-        has_start = stage or (run.cfg["train"].get("init") and file.is_file())
-        initial = checkpoint.load(file) if has_start else {}
+        initial = _initial_weights(run, stage)
         cfg = plan.refine(load_config(cfg, options), stage)
         state = _train(cfg, folder / HEAD_DIR, initial, settings.finetune, run.fold is None)
         checkpoint.save(state, folder / HEAD_FILE)
@@ -150,6 +148,13 @@ def load_head(encoder: Any, index: int, state: Mapping[str, Any]) -> None:
     for module, key in ((encoder.heads[index], "model"), (encoder.backbone, "backbone")):
         if key in state:
             module.load_state_dict(state[key])
+
+
+def _initial_weights(run: Run, stage: int) -> Mapping[str, Any]:
+    if stage:
+        return checkpoint.load(run.folder(stage - 1) / HEAD_FILE)
+    file = run.path.with_name(INIT_DIR) / HEAD_FILE
+    return checkpoint.load(file) if run.cfg["train"].get("init") and file.is_file() else {}
 
 
 def _labels(plan: Runs, run: Run, stage: int) -> Labels:

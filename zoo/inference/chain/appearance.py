@@ -32,10 +32,14 @@ def describe(frame: Frame, estimates: Estimates) -> Array:
         patch = cut_window(frame.image, (left, top, side, side), PATCH_SIZE)
         points = (np.stack((xy, (xy + middle) / 2)) - (left, top) + 0.5) * PATCH_SIZE / side - 0.5
         patch = cv2.cvtColor(expand_gray(patch), cv2.COLOR_RGB2YCrCb)
-        # the colours at these points, interpolated bilinearly
-        inside = points.clip(0, PATCH_SIZE - 1.001)
-        (x, y), (u, v) = np.moveaxis(inside.astype(int), -1, 0), np.split(inside % 1, 2, axis=-1)
-        above, below = ((1 - u) * patch[line, x] + u * patch[line, x + 1] for line in (y, y + 1))
-        at, halfway = (1 - v) * above + v * below
+        at, halfway = _colours_at(patch, points)
         row[:] = np.r_[at.ravel(), halfway[:, 0]] / 255
     return rows
+
+
+def _colours_at(patch: Array, points: Array) -> Array:
+    """Return the colours (..., 3) of a patch at points (..., 2), interpolated bilinearly."""
+    inside = points.clip(0, PATCH_SIZE - 1.001)
+    (x, y), (u, v) = np.moveaxis(inside.astype(int), -1, 0), np.split(inside % 1, 2, axis=-1)
+    above, below = ((1 - u) * patch[row, x] + u * patch[row, x + 1] for row in (y, y + 1))
+    return (1 - v) * above + v * below

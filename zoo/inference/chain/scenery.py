@@ -39,11 +39,7 @@ class Scenery:
         """Keep those images in which ``count`` instances were found that are not always there."""
         frames, sides = [], np.concatenate([each.sides for each in found])
         if len(sides) and len(images) > 1:
-            # the difference of two images at a typical place, where no animal is
-            (first, second), side = images[:2], float(np.median(sides))
-            shares = np.linspace(0.1, 0.9, 5)
-            places = np.stack(np.meshgrid(shares, shares), -1).reshape(-1, 2) * first.shape[1::-1]
-            noise = float(np.median([_difference(first, second, place, side) for place in places]))
+            noise = _noise(images[0], images[1], float(np.median(sides)))
             tolerance = max(tolerance, NOISE_FACTOR * noise)
         for image, instances in zip(images, found, strict=True):
             middles = np.median(instances.xy, axis=1)
@@ -66,6 +62,13 @@ class Scenery:
             and _difference(image, other, center, side) <= self.tolerance
             for other, animals in self.frames
         )
+
+
+def _noise(image: Array, other: Array, side: float) -> float:
+    """Return the difference of two images at a typical place, where no animal is."""
+    shares = np.linspace(0.1, 0.9, 5)
+    places = np.stack(np.meshgrid(shares, shares), axis=-1).reshape(-1, 2) * image.shape[1::-1]
+    return float(np.median([_difference(image, other, place, side) for place in places]))
 
 
 def _difference(image: Array, other: Array, center: Array, side: float) -> float:

@@ -159,12 +159,16 @@ def choose_in_windows(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRE
         stop = start + thresholds.decode_frames
         if not np.isnan(peaks[start:stop, :, 1:, 2]).all():  # else there is no choice
             last = stop + thresholds.decode_frames_ahead
-            around = peaks[first:last]
-            window = around[:, :, 0].copy()
-            # each run of frames that show the animal is decoded by itself
-            for run in _iter_runs(np.isfinite(window[..., 0]).any(axis=1)):
-                window[run] = choose_peaks(around[run], thresholds)
+            window = _choose_between_gaps(peaks[first:last], thresholds)
             chosen[start:stop] = window[start - first : stop - first]
+    return chosen
+
+
+def _choose_between_gaps(peaks: Array, thresholds: PredictThresholds) -> Array:
+    """Apply :func:`choose_peaks` to each run of frames that show the animal."""
+    chosen: Array = peaks[:, :, 0].copy()
+    for run in _iter_runs(np.isfinite(chosen[..., 0]).any(axis=1)):
+        chosen[run] = choose_peaks(peaks[run], thresholds)
     return chosen
 
 

@@ -96,13 +96,9 @@ class StreamedCrops:
             OSError, ValueError: a frame can no longer be read.
         """
         raw, indices = self._clips[clip]
-        images, name = enumerate(iter_clip_images(raw)), raw.name
-        ended = OSError(f"'{name}' has lost frames since its subject was found. Predict it again.")
+        images = enumerate(iter_clip_images(raw))
         for t in frames:
-            # this passes over the images before it
-            image = next((each for index, each in images if index == indices[t]), ended)
-            if isinstance(image, Exception):
-                raise image
+            image = _advance(images, int(indices[t]), raw.name)
             data = encode_crop(image, self.window(clip, t), self._size, ".jpg")
             pixels: Any = cv2.imdecode(np.frombuffer(data, np.uint8), cv2.IMREAD_COLOR)
             crop = cv2.cvtColor(pixels, cv2.COLOR_BGR2RGB)
@@ -132,6 +128,15 @@ def _measure_frames(recording: Recording) -> dict[str, Size] | Size | None:
     numbers = range(recording.expected_length)
     images = zip(name_frames(recording, numbers), iter_images(numbers, recording.read))
     return {name: image.shape[1::-1] for name, image in images if not isinstance(image, Exception)}
+
+
+def _advance(images: Iterator[tuple[int, Any]], index: int, name: str) -> Array:
+    """Return the image with this index, passing over those before it."""
+    ended = OSError(f"'{name}' has lost frames since its subject was found. Predict it again.")
+    found: Array | Exception = next((each for t, each in images if t == index), ended)
+    if isinstance(found, Exception):
+        raise found
+    return found
 
 
 class CropsOfImages(PreparedRecording):

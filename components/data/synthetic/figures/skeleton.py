@@ -184,13 +184,10 @@ def _parse(content: Any) -> Skeleton:
         keypoints = tuple(_index(names, n) for n in _names(top.get("keypoints", names), "it"))
         if not 1 < len(set(keypoints)) == len(keypoints):
             raise ValueError("name at least two joints, each once")
-    conventions: list[dict[int, tuple[str, ...]]] = []
+    conventions = []
     for name, value, _ in _with_right_side(top, "conventions") if "conventions" in top else ():
         with _located(f"conventions.{name}"):
-            conventions.append(convention := {})
-            for key, given, is_mirrored in _with_right_side({"it": value}, "it"):
-                own = _names([given] if isinstance(given, str) else given, key)
-                convention[_index(names, key)] = tuple(_mirror_all(own) if is_mirrored else own)
+            conventions.append(_parse_convention(value, names))
     return Skeleton(
         tuple(names),
         tuple(aliases),
@@ -202,6 +199,14 @@ def _parse(content: Any) -> Skeleton:
         tuple(layers),
         tuple(conventions),
     )
+
+
+def _parse_convention(value: Any, names: list[str]) -> dict[int, tuple[str, ...]]:
+    convention = {}
+    for joint, given, is_mirrored in _with_right_side({"it": value}, "it"):
+        others = _names([given] if isinstance(given, str) else given, joint)
+        convention[_index(names, joint)] = tuple(_mirror_all(others) if is_mirrored else others)
+    return convention
 
 
 def _mirror_all(names: list[str]) -> list[str]:

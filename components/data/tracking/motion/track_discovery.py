@@ -74,12 +74,7 @@ def discover_tracks(
     generator = torch.Generator().manual_seed(seed)
     weights = weigh_articulation(masks, features, transitions)
     tracker = PointTracker(features, transitions, masks)
-    areas = masks.sum(dim=(1, 2))
-    merits = weights.sum(dim=(1, 2)) / areas.clamp(min=1).sqrt()
-    merits *= 1 + START_JITTER * torch.rand(len(merits), generator=generator)
-    # for each of a few spans of time, a keyframe in which the limbs are spread out
-    spans = areas.nonzero()[:, 0].tensor_split(NUM_START_FRAMES)
-    frames = [int(span[merits[span].argmax()]) for span in spans if len(span)]
+    frames = _choose_start_frames(weights, masks, generator)
     starts = [_to_labels(_spread_points(weights[t], count, generator), t, masks) for t in frames]
     groups = [_to_tracks(tracker.follow(labels)) for labels in starts]
     limbs = _follow_limbs(tracker, masks, frames, int(MAX_LIMB_SHARE * count))
@@ -165,6 +160,15 @@ def _taken_by_others(prob: Tensor) -> Tensor:
     cells_per_point = 2 * math.pi * (EXCLUSION_DEVIATION * GRID_SIZE / 2) ** 2
     taken = cells_per_point * blur(prob, EXCLUSION_DEVIATION)
     return taken.sum(dim=1, keepdim=True) - taken
+
+
+def _choose_start_frames(weights: Tensor, masks: Tensor, generator: torch.Generator) -> list[int]:
+    """Return, for each of a few spans of time, a keyframe in which the limbs are spread out."""
+    areas = masks.sum(dim=(1, 2))
+    merits = weights.sum(dim=(1, 2)) / areas.clamp(min=1).sqrt()
+    merits *= 1 + START_JITTER * torch.rand(len(merits), generator=generator)
+    spans = areas.nonzero()[:, 0].tensor_split(NUM_START_FRAMES)
+    return [int(span[merits[span].argmax()]) for span in spans if len(span)]
 
 
 def _spread_points(weights: Tensor, count: int, generator: torch.Generator) -> Tensor:

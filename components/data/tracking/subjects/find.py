@@ -78,11 +78,8 @@ def find_subjects(finder: SubjectFinder, footage: Footage) -> Subjects:
     notes += describe_unlearned(tracks, footage.selection)
     if name != FILE_FINDER:
         notes += describe_lost(tracks, footage)
-    if footage.selection.takes_all and name != FILE_FINDER and found.tracks:
-        numbers = {track.subject for track in found.tracks}
-        numbers |= {candidate.number for candidate in found.candidates}
-        if len(numbers) == 1 and not _overlap(found.tracks):
-            notes.append(ONLY_ONE)
+    if footage.selection.takes_all and name != FILE_FINDER and _has_one_subject(found):
+        notes.append(ONLY_ONE)
     for number, prompts in footage.selection.prompts.items():
         own = [track for track in tracks if track.subject in (0, number)]
         doubts = filter(None, (_doubt_prompt(own, prompt) for prompt in prompts))
@@ -143,6 +140,12 @@ def select_tracks(found: Subjects, footage: Footage) -> Subjects:
 def _overlap(tracks: Sequence[SubjectTrack]) -> bool:
     ordered = sorted(tracks, key=lambda track: track.start)
     return any(earlier.frames.stop > later.start for earlier, later in pairwise(ordered))
+
+
+def _has_one_subject(found: Subjects) -> bool:
+    numbers = {track.subject for track in found.tracks}
+    numbers |= {candidate.number for candidate in found.candidates}
+    return bool(found.tracks) and len(numbers) == 1 and not _overlap(found.tracks)
 
 
 def _ask(finder: SubjectFinder, footage: Footage) -> Subjects:

@@ -56,9 +56,7 @@ def follow_subject(
             yield keyframe.number, mask
             is_lost = mask is None
             if mask is not None:  # otherwise the memory keeps its last sights of the subject
-                # The box is stretched to where the subject goes if it keeps its speed.
-                shift = box_centers(mask.box) - box_centers(last)
-                expected = tuple(np.add(mask.box, [*shift.clip(max=0), *np.abs(shift)]).tolist())
+                expected = _extrapolate(last, mask.box)
                 last = mask.box
                 last_number = keyframe.number
                 step += 1
@@ -112,6 +110,12 @@ def _find_near(
             break
         mask = wider
     return mask
+
+
+def _extrapolate(earlier: Box, box: Box) -> Box:
+    """Return a box that is stretched to where the subject goes if it keeps its speed."""
+    shift = box_centers(box) - box_centers(earlier)
+    return tuple(np.add(box, [*shift.clip(max=0), *np.abs(shift)]).tolist())
 
 
 def _widen(box: Box, margin: float, keyframe: Keyframe) -> Box:

@@ -90,12 +90,7 @@ class Footage:
         self.small = DownscaledFrames(self._iter_checked)
         try:
             samples, _ = sample_frames(self._iter_surveyed())
-            last = max((prompt.frame for prompt in self.selection.all_prompts), default=0)
-            if 0 < self.num_frames <= last:
-                raise ValueError(
-                    f"the subject is given in frame {last}, but the last frame is "
-                    f"{self.num_frames - 1}. Frames count from 0."
-                )
+            self._check_prompt_frame()
         except BaseException:
             self.close()
             raise
@@ -175,13 +170,9 @@ class Footage:
         for t, frame in enumerate(self._read()):
             first_size = first_size or frame.shape[:2]
             self.has_one_size &= frame.shape[:2] == first_size
-            height, width = frame.shape[:2]
-            for x, y in (each.center for each in self.selection.all_prompts if each.frame == t):
-                if not (0 <= x < width and 0 <= y < height):
-                    raise ValueError(
-                        f"the subject is given at ({x:g}, {y:g}), outside the frame of {width} x "
-                        f"{height} pixels. Count x from the left and y from the top."
-                    )
+            for prompt in self.selection.all_prompts:
+                if t == prompt.frame:
+                    _check_inside(prompt, frame)
             yield frame
 
     def _iter_surveyed(self) -> Iterator[Array]:
@@ -224,3 +215,21 @@ class Footage:
             if (step := typical_shift(pairs, STEP_PERCENTILE)) > limit:
                 return Camera(moves=True, shift=max(shift, step), cuts=cuts)
         return Camera(shift=shift, cuts=cuts)
+
+    def _check_prompt_frame(self) -> None:
+        last = max((prompt.frame for prompt in self.selection.all_prompts), default=0)
+        if 0 < self.num_frames <= last:
+            raise ValueError(
+                f"the subject is given in frame {last}, but the last frame is "
+                f"{self.num_frames - 1}. Frames count from 0."
+            )
+
+
+def _check_inside(prompt: Prompt, frame: Array) -> None:
+    height, width = frame.shape[:2]
+    x, y = prompt.center
+    if not (0 <= x < width and 0 <= y < height):
+        raise ValueError(
+            f"the subject is given at ({x:g}, {y:g}), outside the frame of {width} x {height} "
+            "pixels. Count x from the left and y from the top."
+        )

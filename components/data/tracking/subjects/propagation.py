@@ -77,11 +77,14 @@ def _fill_segment(
         progress = t / (len(images) - 1)
         weights = (1 - progress) * earlier[1], progress * later[1]
         blend = (weights[0] * earlier[0] + weights[1] * later[0]) / (weights[0] + weights[1])
-        pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL if is_fine else blend > 0.5
-        if is_fine:
-            pixels = remove_specks(pixels & inside_frame(windows[t].tolist(), size, pixels.shape))
+        pixels = _to_fine_mask(blend, windows[t], size) if is_fine else blend > 0.5
         masks.append(Mask(pixels, tuple(windows[t].tolist())) if pixels.any() else None)
     return masks
+
+
+def _to_fine_mask(blend: Array, window: Array, size: tuple[int, int]) -> Array:
+    pixels = cv2.GaussianBlur(blend, (0, 0), 1) > FINE_LEVEL
+    return remove_specks(pixels & inside_frame(window.tolist(), size, pixels.shape))
 
 
 def _view_window(mask: Mask) -> Array:
