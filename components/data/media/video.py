@@ -1,5 +1,7 @@
 """Read videos, animated GIFs and TIFF stacks as (H, W, 3) uint8 RGB frames."""
 
+from __future__ import annotations
+
 import contextlib
 import os
 from array import array
