@@ -1,7 +1,7 @@
 """Fit parts to training images, or to the poses of a prior, before the first step."""
 
 from collections.abc import Container, Iterator, Sequence
-from itertools import islice
+from itertools import batched
 from typing import Any
 
 import torch
@@ -98,7 +98,7 @@ def iter_masked_images(
     """Yield images (B, 3, H, W) and masks (B, 1, H, W) of those of some frames that have a mask."""
     masks = ((index, frames.subject_mask(index)) for index in indices)
     items = ({"target": frames.image(i), "mask": mask} for i, mask in masks if mask is not None)
-    while chunk := list(islice(items, BATCH_SIZE)):
+    for chunk in batched(items, BATCH_SIZE, strict=False):
         batch = to_batch(collate(chunk), device)
         yield need(batch, "driving"), need(batch, "mask")
 

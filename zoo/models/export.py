@@ -5,7 +5,6 @@ import json
 import math
 import os
 import re
-import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from importlib.util import find_spec
@@ -358,17 +357,14 @@ def _write_torch_export(
 def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, description: str) -> None:
     import_onnxruntime()  # before the exporter's libraries can
     program, dynamic_shapes = _export_program(net, example)
-    with warnings.catch_warnings():
-        # torch 2.13's exporter triggers its own deprecation warning
-        warnings.filterwarnings("ignore", "`isinstance.treespec, LeafSpec.` is deprecated")
-        onnx_program = torch.onnx.export(
-            program,
-            dynamo=True,
-            verbose=False,
-            input_names=net.inputs,
-            output_names=net.outputs,
-            dynamic_shapes=dynamic_shapes,  # for the name of the axis
-        )
+    onnx_program = torch.onnx.export(
+        program,
+        dynamo=True,
+        verbose=False,
+        input_names=net.inputs,
+        output_names=net.outputs,
+        dynamic_shapes=dynamic_shapes,  # for the name of the axis
+    )
     assert onnx_program is not None
     for node in onnx_program.model.graph.all_nodes():  # the exporter has traced it again
         node.metadata_props.clear()

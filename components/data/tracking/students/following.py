@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice, product
+from itertools import batched, product
 from typing import Any, NamedTuple
 
 import cv2
@@ -135,9 +135,9 @@ class Observer:
 
     def list_candidates(self, frame: Array) -> list[Sighting]:
         """Return the few things in a whole frame that are most like the subject; some repeat."""
-        windows = iter(self._list_search_windows(frame.shape[1::-1]))
+        windows = self._list_search_windows(frame.shape[1::-1])
         hints: list[Sighting] = []
-        while batch := list(islice(windows, SEARCH_BATCH_SIZE)):
+        for batch in batched(windows, SEARCH_BATCH_SIZE, strict=False):
             hints += filter(None, self._look_at_all(frame, batch))
         hints.sort(key=lambda hint: -hint.presence)
         places = (self._fit_window(frame, hint) for hint in hints[:NUM_SEARCH_CANDIDATES])
