@@ -42,4 +42,5 @@ def _colours_at(patch: Array, points: Array) -> Array:
     inside = points.clip(0, PATCH_SIZE - 1.001)
     (x, y), (u, v) = np.moveaxis(inside.astype(int), -1, 0), np.split(inside % 1, 2, axis=-1)
     above, below = ((1 - u) * patch[row, x] + u * patch[row, x + 1] for row in (y, y + 1))
-    return (1 - v) * above + v * below
+    colours: Array = (1 - v) * above + v * below
+    return colours
