@@ -17,7 +17,7 @@ from zoo.catalog.entry import BUILTIN_PROVIDER, KINDS, Entry, Method
 from zoo.catalog.index import all_methods
 from zoo.catalog.subjects import SYNONYMS
 from zoo.cli.output import CommandResult, add_shared, format_table, notice
-from zoo.models.listing import list_entries
+from zoo.models import listing
 
 WIDTH = 100
 INDENT = "  "
@@ -48,7 +48,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> CommandResult:
     """Run the command."""
-    entries = list_entries(pattern or "*", exclude=exclude or (), **filters)
+    entries = listing.list_entries(pattern or "*", exclude=exclude or (), **filters)
     for name in all_methods().keys() & set(pattern):
         notice(f"{name} is a method: keypoint-zoo list --method {name}")
     if not entries:
