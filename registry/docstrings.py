@@ -179,7 +179,8 @@ def get_docstring(obj: Any) -> str:
 @cache
 def _tree(file: Path) -> ast.Module:
     try:
-        return ast.parse(file.read_text(encoding="utf-8"), file.name)
+        # without optimize=0, the tree would lose its docstrings under python -OO too
+        return ast.parse(file.read_text(encoding="utf-8"), file.name, optimize=0)
     except (OSError, SyntaxError, ValueError) as error:
         raise ConfigError(f"{file} cannot be read: {error}") from error
 

@@ -77,7 +77,7 @@ class FeatureReconstruction(BasePipeline):
             raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
         if prior is not None and prior_rasterizer is None:
             raise ValueError("a prior needs a prior_rasterizer, such as rasterizers/skeleton.")
-        if min_rating and not hasattr(bottleneck, "usual_pose"):
+        if min_rating and not hasattr(type(bottleneck), "usual_pose"):
             raise ValueError("min_rating needs bottlenecks/near_prior. Set it to 0.")
         self.encoder, self.bottleneck, self.min_rating = encoder, bottleneck, min_rating
         self.rasterizer, self.decoder = rasterizer, decoder

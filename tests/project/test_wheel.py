@@ -246,7 +246,7 @@ def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatc
     assert len((tmp_path / "results/clip_landmarks.csv").read_text().splitlines()) == 5
     assert (tmp_path / "results/clip_landmarks.mp4").is_file()
     assert (tmp_path / "moved.gif").is_file()
-    assert plan.endswith("/me/mine: nothing was sent\n")
+    assert plan.endswith("\nme/mine: nothing was sent\n")
 
 
 PAPERS = """

@@ -221,7 +221,7 @@ def animate(
 
     def both(folder: Path) -> None:
         picture("source.png")
-        Path("moved.mp4").write_bytes(b"an older result")
+        Path("moved.mp4").write_bytes(b"an older result, drawn by keypoint-zoo")
         make(folder)
 
     words = ["animate", MOVER, "source.png", file, "--out", "moved.mp4"]

@@ -474,8 +474,8 @@ def test_the_hub(demo, tmp_path):
     assert same[1].endswith("(private): already up to date; nothing to send\n")
     assert (refused[0], refused[1]) == (2, "")
     assert refused[2].endswith(
-        "exists and is private, which publishing does not change. Change it at "
-        f"{hub.url}/{repo}/settings, or leave out the visibility.\n"
+        "exists and is private, which publishing does not change. Nothing was sent. Change it at "
+        f"{hub.url}/{repo}/settings, or leave out --public (private=False in Python).\n"
     )
     assert told[0] == 0, told
     assert json.loads(told[1])["commit"] == done["commit"]

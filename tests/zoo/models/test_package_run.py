@@ -437,7 +437,7 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
     assert len(packed) == len(files) + 2
     total = sum(map(len, content.values())) / 1e6
     plan = f"New private repository {hub.url}/alice/puppets, branch main: {len(files)} files"
-    assert planned[-2] == f"{hub.url}/alice/puppets: nothing was sent"
+    assert planned[-2] == "alice/puppets: nothing was sent"
     assert process.stderr.splitlines().count(f"{plan}, {total:.1f} MB") == 1
     assert sent[-2].startswith(f"{hub.url}/alice/puppets/commit/")
     assert content == {
