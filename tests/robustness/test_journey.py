@@ -12,6 +12,7 @@ import traceback
 from collections import Counter
 from pathlib import Path
 
+import cv2
 import numpy as np
 import pytest
 import torch
@@ -194,7 +195,7 @@ def check_table(project, reference):
     tables = sorted(Path("points").glob("*_landmarks.csv"))
     points = np.concatenate([zoo.Tracks.load(table).xy[:, 0] for table in tables])
     # A model that sees padding may put a point there, and the table has none outside the picture.
-    size = np.array(np.shape(project.images[0])[1::-1])
+    size = np.array(cv2.imread(str(project.images[0])).shape[1::-1])
     is_outside = ((reference.points < -0.5) | (reference.points > size - 0.5)).any(axis=-1)
     points = np.where(is_outside[..., None] & np.isnan(points), reference.points, points)
     assert_same_points("the table of predict", points, reference.points)
