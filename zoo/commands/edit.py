@@ -98,5 +98,5 @@ def run(
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
     if editor.model.keypoints["semantics"] == "annotated":
         lines = [f"{line}  {name}" for line, name in zip(lines, editor.model.keypoints["names"])]
-    heading = "landmarks after the moves, in pixels (number: x, y)"
+    heading = f"landmarks{' after the moves' if moves else ''}, in pixels (number: x, y)"
     return CommandResult({"out": out, "landmarks": landmarks}, [out, heading, *lines])
