@@ -50,7 +50,7 @@ def _find_flipped_poses(points: Array, body_moves: Array, crop_side: float) -> A
     changed = _move_cost(found[:, :, ::-1] - expected, crop_side).sum(axis=(1, 2))
     transitions = np.array([[kept, changed], [changed, kept]]).transpose(2, 0, 1)
     costs = np.outer(scores.mean(axis=(1, 2)), (0, POSE_FLIP_COST))
-    return _viterbi(costs, transitions).astype(bool)
+    return viterbi(costs, transitions).astype(bool)
 
 
 def _choose_pair(peaks: Array, body_moves: Array, crop_side: float) -> Array:
@@ -69,7 +69,7 @@ def _choose_pair(peaks: Array, body_moves: Array, crop_side: float) -> Array:
     offsets = xy[1:, :, None] - xy[:-1, None] - body_moves[:, None, None]
     moves = _move_cost(offsets, crop_side)  # (T - 1, to, from)
     transitions = (move[first][:, first] + move[second][:, second] for move in moves)
-    states = _viterbi(costs, transitions)
+    states = viterbi(costs, transitions)
     chosen = np.column_stack((first[states], second[states]))
     return np.take_along_axis(candidates, chosen[..., None], axis=1)
 
@@ -80,15 +80,19 @@ def _move_cost(offsets: Array, crop_side: float) -> Array:
     return np.asarray(np.log1p(squared_steps))
 
 
-def _viterbi(costs: Array, transitions: Iterable[Array]) -> Array:
-    """Return the cheapest states (T,), given their costs (T, S) and T - 1 matrices (to, from)."""
+def viterbi(costs: Array, transitions: Iterable[Array]) -> Array:
+    """Return the cheapest states of each of any number of independent chains.
+
+    Shapes: costs (T, ..., S), T - 1 transitions (..., to, from) -> (T, ...)
+    """
     total = costs[0].astype(np.float64)
     previous = np.zeros(costs.shape, np.uint8)
     for t, transition in enumerate(transitions, start=1):
-        paths = total + transition
-        previous[t] = paths.argmin(axis=1)
-        total = paths.min(axis=1) + costs[t]
-    states = np.full(len(costs), total.argmin())
+        paths = total[..., None, :] + transition
+        previous[t] = paths.argmin(axis=-1)
+        total = paths.min(axis=-1) + costs[t]
+    states = np.full(costs.shape[:-1], total.argmin(axis=-1))
+    chains = np.indices(states.shape[1:], sparse=True)
     for t in range(len(costs) - 1, 0, -1):
-        states[t - 1] = previous[t, states[t]]
+        states[t - 1] = previous[t, *chains, states[t]]
     return states

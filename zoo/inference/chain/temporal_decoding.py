@@ -14,7 +14,7 @@ from numpy.typing import ArrayLike
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from registry.type_aliases import Array
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.left_right import Pairs, choose_sides
+from zoo.inference.chain.left_right import Pairs, choose_sides, viterbi
 
 NUM_PEAKS = 3
 MIN_POSE_POINTS = 3  # whose median tells how the whole pose has moved
@@ -181,24 +181,14 @@ def choose_peaks(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRESHOLD
     Shapes:
         (T, K, P, 3), as from :func:`find_peaks` but in pixels -> (T, K, 3)
     """
-    num_frames, num_points, num_peaks, _ = peaks.shape
-    if num_frames < 2:
+    if len(peaks) < 2:
         return np.array(peaks[:, :, 0])
     with np.errstate(divide="ignore", invalid="ignore"):
         peak_costs = np.log(peaks[:, :, :1, 2] / peaks[..., 2])
     peak_costs[np.isnan(peak_costs)] = np.inf
     peak_costs[..., 0] = 0
-    total = peak_costs[0].astype(np.float64)
-    previous = np.zeros((num_frames, num_points, num_peaks), np.uint8)
-    for t, move_costs in enumerate(_iter_move_costs(peaks[..., :2], thresholds), start=1):
-        costs = total[:, None] + move_costs
-        previous[t] = costs.argmin(axis=-1)
-        total = costs.min(axis=-1) + peak_costs[t]
-    chosen = np.empty((num_frames, num_points, 3), peaks.dtype)
-    points, rank = np.arange(num_points), total.argmin(axis=-1)
-    for t in reversed(range(num_frames)):
-        chosen[t], rank = peaks[t, points, rank], previous[t, points, rank]
-    return chosen
+    ranks = viterbi(peak_costs, _iter_move_costs(peaks[..., :2], thresholds))
+    return np.take_along_axis(peaks, ranks[..., None, None], axis=2)[:, :, 0]
 
 
 def _local_maxima(maps: Array) -> Array:
