@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import cv2
 import numpy as np
 
+from components.data.media.resize import overlap_slices
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import enlarge
 from components.visualization.text import draw_text, text_width
@@ -109,12 +110,9 @@ def write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]]) -> No
 def _stamp_name(image: np.ndarray, name: str, x: int, y: int, scale: float) -> None:
     """Write an outlined name whose baseline starts at (x, y); it may lie partly outside."""
     ink, transparency, margin = _render_name(name, scale)
-    left, top = x - margin, y - margin
-    rows = slice(max(-top, 0), max(image.shape[0] - top, 0))
-    columns = slice(max(-left, 0), max(image.shape[1] - left, 0))
-    if (ink := ink[rows, columns]).size:
-        patch = image[max(top, 0) :, max(left, 0) :][: ink.shape[0], : ink.shape[1]]
-        patch[:] = cv2.add(cv2.multiply(patch, transparency[rows, columns], scale=1 / 255), ink)
+    outer, inner = overlap_slices((x - margin, y - margin, ink.shape[1], ink.shape[0]), image)
+    if (patch := image[outer]).size:
+        patch[:] = cv2.add(cv2.multiply(patch, transparency[inner], scale=1 / 255), ink[inner])
 
 
 @lru_cache(maxsize=1024)

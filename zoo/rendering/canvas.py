@@ -17,7 +17,7 @@ from torch import Tensor
 from torch.nn.functional import interpolate
 
 from components.data.media.recording import Recording
-from components.data.media.resize import Crop, check_crop, fit_image
+from components.data.media.resize import Crop, check_crop, fit_image, overlap_slices
 from components.data.media.transparency import Colour
 from components.data.tracking.motion.windows import window_around
 from components.rendering.methods import finds_subject
@@ -182,7 +182,7 @@ class Canvas:
 
     def __init__(self, picture: Image, window: Crop, border: int = cv2.BORDER_CONSTANT) -> None:
         self.picture, self.window = picture, window
-        (rows, columns), (inner_rows, inner_columns) = _overlap(window, picture)
+        (rows, columns), (inner_rows, inner_columns) = overlap_slices(window, picture)
         above, before = inner_rows.start, inner_columns.start
         below, after = window[3] - inner_rows.stop, window[2] - inner_columns.stop
         self.region: Image = np.asarray(
@@ -259,7 +259,7 @@ class Canvas:
             return _blend(background, layers.foreground[row], window, mask)
         if layer == CUTOUT:
             cutout = np.zeros((*self.picture.shape[:2], 4), np.uint8)
-            outer, inner = _overlap(window, cutout)
+            outer, inner = overlap_slices(window, cutout)
             cutout[outer] = _to_frame(select_layer(outputs, CUTOUT)[row])[inner]
             return cutout
         colours = layers.foreground[row] if layer == "foreground" else torch.ones_like(mask)
@@ -306,18 +306,6 @@ def _to_frame(image: Tensor) -> Image:
     return np.asarray(cv2.merge(list(planes)))
 
 
-def _overlap(window: Crop, picture: Image) -> tuple[tuple[slice, slice], tuple[slice, slice]]:
-    """Return rows and columns of what a window and a picture share, in the picture and in it."""
-    left, top, width, height = window
-    outer, inner = [], []
-    for start, length, limit in ((top, height, picture.shape[0]), (left, width, picture.shape[1])):
-        first = max(start, 0)
-        last = max(min(start + length, limit), first)
-        outer.append(slice(first, last))
-        inner.append(slice(first - start, last - start))
-    return (outer[0], outer[1]), (inner[0], inner[1])
-
-
 def _blend(picture: Image, image: Tensor, window: Crop, mask: Tensor | None = None) -> Image:
     """Return a copy of a picture with an image (3, h, w) over it, as far as a mask (1, h, w) says.
 
@@ -327,7 +315,7 @@ def _blend(picture: Image, image: Tensor, window: Crop, mask: Tensor | None = No
     alpha = np.outer(_fade(top, height, picture.shape[0]), _fade(left, width, picture.shape[1]))
     if mask is not None:
         alpha *= mask[0].float().cpu().numpy()
-    outer, inner = _overlap(window, picture)
+    outer, inner = overlap_slices(window, picture)
     alpha = np.ascontiguousarray(alpha[inner])
     result: Image = picture.copy()
     if alpha.size:

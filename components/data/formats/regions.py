@@ -20,6 +20,7 @@ import yaml
 from components.data.formats.text import read_yaml
 from components.data.media.files import natural_sort_key
 from components.data.media.limits import MAX_FRAME_PIXELS
+from components.data.media.resize import overlap_slices
 from registry.io.atomic import write_text
 from registry.type_aliases import Array, PathLike
 
@@ -381,18 +382,8 @@ def _to_count(value: Any, what: str, limit: int) -> int:
 
 def _measure_overlap(first: Region, second: Region) -> float:
     """Return the share of the smaller region's pixels that the other has too."""
-    shared = [
-        (max(a.start, b.start), min(a.stop, b.stop)) for a, b in zip(first.window, second.window)
-    ]
-    if any(start >= stop for start, stop in shared):
-        return 0.0
-    a, b = (
-        region.mask[
-            tuple(
-                slice(low - w.start, high - w.start)
-                for (low, high), w in zip(shared, region.window)
-            )
-        ]
-        for region in (first, second)
-    )
-    return float((a & b).sum() / min(first.mask.sum(), second.mask.sum()))
+    left, top = np.subtract(second.origin, first.origin)
+    height, width = second.mask.shape
+    in_first, in_second = overlap_slices((left, top, width, height), first.mask)
+    shared = (first.mask[in_first] & second.mask[in_second]).sum()
+    return float(shared / min(first.mask.sum(), second.mask.sum())) if shared else 0.0

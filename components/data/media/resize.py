@@ -14,6 +14,7 @@ DEFAULT_CROP_SCALE = (
 )
 
 Crop = tuple[int, int, int, int]
+Slices = tuple[slice, slice]  # rows and columns
 
 
 def check_crop(crop: Crop | None, size: tuple[int, int], place: str) -> None:
@@ -45,6 +46,18 @@ def overlaps_image(crop: Crop, size: tuple[int, int]) -> bool:
     """Return whether a crop has a pixel of an image of (width, height), as `fit_image` needs."""
     left, top, width, height = crop
     return max(left, 0) < min(left + width, size[0]) and max(top, 0) < min(top + height, size[1])
+
+
+def overlap_slices(window: Crop, image: Array) -> tuple[Slices, Slices]:
+    """Return what a window and an image share, in the image and in the window; it may be empty."""
+    left, top, width, height = window
+    outer, inner = [], []
+    for start, length, limit in ((top, height, image.shape[0]), (left, width, image.shape[1])):
+        first = max(start, 0)
+        last = max(min(start + length, limit), first)
+        outer.append(slice(first, last))
+        inner.append(slice(first - start, last - start))
+    return (outer[0], outer[1]), (inner[0], inner[1])
 
 
 def cut_window(image: Array, window: Crop, size: ImageSize) -> Array:

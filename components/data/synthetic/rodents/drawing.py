@@ -6,6 +6,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
+from components.data.media.resize import overlap_slices
 from components.data.synthetic.noise import to_fixed_point
 from components.data.synthetic.rodents.body import TAIL_SEGMENTS, Body
 from components.data.synthetic.rodents.coats import FUR_ORIGIN, TEXELS, Coat
@@ -181,10 +182,8 @@ def _draw_fur(body: Body, coat: Coat, light: Light, extent: Array) -> Sprite:
 def overlap(image: Array, sprite: Sprite) -> tuple[Array, Array]:
     """Return views of an image and of a sprite where they overlap; they may be empty."""
     height, width = sprite.pixels.shape[:2]
-    top, left = max(sprite.top, 0), max(sprite.left, 0)
-    region = image[top : max(sprite.top + height, 0), left : max(sprite.left + width, 0)]
-    pixels = sprite.pixels[top - sprite.top :, left - sprite.left :]
-    return region, pixels[: region.shape[0], : region.shape[1]]
+    outer, inner = overlap_slices((sprite.left, sprite.top, width, height), image)
+    return image[outer], sprite.pixels[inner]
 
 
 def paste(image: Array, sprite: Sprite) -> None:
