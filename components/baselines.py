@@ -10,6 +10,7 @@ from torch import Tensor
 
 from components.data.media.image_spool import ImageSpool
 from components.data.tracking.motion.point_tracking import track_or_hold
+from components.data.tracking.motion.windows import remove_specks
 from components.ops.stats.aggregate import clip_name, split_frame_number
 from components.ops.stats.ridge import (
     MAX_FIT_FRAMES,
@@ -295,13 +296,9 @@ def describe_blob(difference: Array) -> Array:
     Shapes: (H, W) uint8 -> (9,): centre (x, y), second moments (xx, xy, yy) and extents (left, top,
         right, bottom) in normalized coordinates; NaN where nothing moves.
     """
-    count, regions, stats, _ = cv2.connectedComponentsWithStats(
-        (difference > FOREGROUND_THRESHOLD).astype(np.uint8)
-    )
-    if count == 1:
+    rows, columns = np.nonzero(remove_specks(difference > FOREGROUND_THRESHOLD, 1 / 20))
+    if not len(rows):
         return np.full(NUM_BLOB_FEATURES, np.nan)
-    areas = stats[1:, cv2.CC_STAT_AREA]
-    rows, columns = np.nonzero(np.isin(regions, 1 + np.flatnonzero(20 * areas >= areas.max())))
     height, width = difference.shape
     x = (2 * columns + 1) / width - 1
     y = (2 * rows + 1) / height - 1

@@ -68,10 +68,7 @@ def merge_blobs(blobs: Sequence[Blob]) -> Blob:
     large = [b for b in blobs if b.area >= 0.1 * area] or blobs
     left, top = min(b.left for b in large), min(b.top for b in large)
     right, bottom = max(b.left + b.width for b in large), max(b.top + b.height for b in large)
-    # plain additions: `sum` compensates rounding errors in some versions of Python only
-    x = y = 0.0
-    for blob in blobs:
-        x, y = x + blob.area * blob.x, y + blob.area * blob.y
+    x, y = sum(b.area * b.x for b in blobs), sum(b.area * b.y for b in blobs)
     return Blob(left, top, right - left, bottom - top, x / area, y / area, area)
 
 

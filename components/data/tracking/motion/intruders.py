@@ -5,8 +5,8 @@ can be followed there from a frame in which it does not. Its reflection in a wal
 and is no larger. Sizes are in downscaled pixels.
 """
 
-import itertools
 from collections.abc import Iterable, Sequence
+from itertools import pairwise, product
 
 import cv2
 import numpy as np
@@ -156,24 +156,14 @@ def _follow_to_border(
 
 def _link_overlapping(detections: Iterable[Sequence[Blob]]) -> list[list[tuple[int, Blob]]]:
     """Return the groups of (frame, blob) that are connected by overlaps in consecutive frames."""
-    visits: dict[int, list[tuple[int, Blob]]] = {}
-    previous: dict[Blob, int] = {}  # the visit of each blob of the last frame
-    keys = itertools.count()
-    for t, blobs in enumerate(detections):
-        current: dict[Blob, int] = {}
-        for blob in blobs:
-            joined = {key for other, key in previous.items() if box_distance(blob, other) == 0}
-            key = min(joined) if joined else next(keys)
-            visits.setdefault(key, []).append((t, blob))
-            for other_key in joined - {key}:
-                visits[key] += visits.pop(other_key)
-            previous, current = (
-                {other: key if k in joined else k for other, k in members.items()}
-                for members in (previous, current)
-            )
-            current[blob] = key
-        previous = current
-    return [sorted(visit) for visit in visits.values()]
+    import networkx  # slow to import
+
+    graph = networkx.Graph()
+    for t, (earlier, blobs) in enumerate(pairwise([(), *detections])):
+        graph.add_nodes_from((t, blob) for blob in blobs)
+        overlaps = (pair for pair in product(earlier, blobs) if box_distance(*pair) == 0)
+        graph.add_edges_from(((t - 1, before), (t, after)) for before, after in overlaps)
+    return [sorted(visit) for visit in networkx.connected_components(graph)]
 
 
 def _subject_color(frames: Iterable[Array], subjects: dict[int, Blob], background: Array) -> Array:
