@@ -10,7 +10,7 @@ Each field is declared once, with its shape, description and producer as metadat
 docstrings and error messages are generated from these. ``extra`` holds plugins' tensors.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
 from typing import Any
 
@@ -592,6 +592,19 @@ class Outputs(_Shaped):
 
 for _class in (Landmarks, Encoding, Appearance, Layers, Motion, Outputs):  # so that parts export
     torch.export.register_dataclass(_class, serialized_type_name=f"{__name__}.{_class.__name__}")
+
+
+def iter_fields(name: str, value: Any) -> Iterator[tuple[str, Any]]:
+    """Yield a field and those within it that are set, under their dotted names."""
+    if value is None or (isinstance(value, tuple) and not value):
+        return
+    yield name, value
+    if is_dataclass(value):
+        for each in fields(value):
+            yield from iter_fields(f"{name}.{each.name}".lstrip("."), getattr(value, each.name))
+    elif isinstance(value, Mapping):
+        for key, inner in value.items():
+            yield from iter_fields(f"{name}.{key}", inner)
 
 
 def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:

@@ -1,8 +1,8 @@
 """Pass an example through the parts of a pipeline, and size each part for what it is offered."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import fields, is_dataclass
+from collections.abc import Sequence
+from dataclasses import is_dataclass
 from typing import Any
 
 import torch
@@ -11,7 +11,7 @@ from torch import Tensor
 from registry.build import is_component
 from registry.composition.draft import Draft
 from registry.composition.misfit import MisfitError, find_parts, get_node
-from registry.contract import MissingFieldError, get_producer
+from registry.contract import MissingFieldError, get_producer, iter_fields
 from registry.errors import first_line
 from registry.image_size import as_pair
 from registry.ports import Port, Sizes, get_connector, get_ports, get_static_method
@@ -69,7 +69,7 @@ class Wiring:
     def offer(self, name: str, value: Any, slot: str = "") -> None:
         """Offer a field, or a dataclass of them, to later parts; it comes from ``slot``."""
         self.fields = {k: v for k, v in self.fields.items() if k.partition(".")[0] != name}
-        self.fields |= _flatten(name, value)
+        self.fields |= iter_fields(name, value)
         self.givers[name] = self.key(slot if slot and self.get_class(slot) else "")
         self._last_giver = self.givers[name] if value is not None else self._last_giver
 
@@ -194,14 +194,3 @@ class Wiring:
 def count_channels(value: Tensor | None) -> int:
     """Return C of maps (B, C, h, w), or D of codes (B, K, D); 0 for None."""
     return 0 if value is None else value.shape[1 if value.ndim == 4 else -1]
-
-
-def _flatten(name: str, value: Any) -> Iterator[tuple[str, Any]]:
-    """Yield a field and those within it that are set, under their dotted names."""
-    if value is None or (isinstance(value, tuple) and not value):
-        return
-    yield name, value
-    if is_dataclass(value):
-        value = {field.name: getattr(value, field.name) for field in fields(value)}
-    for key, inner in value.items() if isinstance(value, Mapping) else ():
-        yield from _flatten(f"{name}.{key}", inner)

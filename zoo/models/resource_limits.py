@@ -50,7 +50,7 @@ class ResourceLimits(TorchFunctionMode):
 
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
-        inputs = list(_iter_tensors((args, kwargs)))
+        inputs = list(_iter_leaves(Tensor, (args, kwargs)))
         if inputs and not self.trial:
             return func(*args, **kwargs)
         name = getattr(func, "__name__", "")
@@ -85,14 +85,13 @@ class ResourceLimits(TorchFunctionMode):
             self.remaining_memory -= num_elements
 
 
-def _iter_tensors(node: Any) -> Iterator[Tensor]:
-    if isinstance(node, Tensor):
+def _iter_leaves[T](kind: type[T], node: Any) -> Iterator[T]:
+    """Yield the values of one type in nested tuples, lists and dicts."""
+    if isinstance(node, kind):
         yield node
-    elif isinstance(node, (tuple, list)):
-        for value in node:
-            yield from _iter_tensors(value)
-    elif isinstance(node, dict):
-        yield from _iter_tensors(list(node.values()))
+    elif isinstance(node, (tuple, list, dict)):
+        for value in node.values() if isinstance(node, dict) else node:
+            yield from _iter_leaves(kind, value)
 
 
 def _output_elements(name: str, inputs: Sequence[Tensor], args: Any, kwargs: Any) -> int:
@@ -125,14 +124,6 @@ def _broadcast_shapes(*shapes: Sequence[int]) -> tuple[int, ...]:
     return tuple(group.pop() if group else 1 for group in reversed(groups))
 
 
-def _iter_ints(node: Any) -> Iterator[int]:
-    if isinstance(node, int):
-        yield int(node)
-    elif isinstance(node, (tuple, list)):
-        for value in node:
-            yield from _iter_ints(value)
-
-
 def _to_tuple(value: Any, count: int) -> tuple[Any, ...]:
     return (
         tuple(value) * (count // len(value))
@@ -145,17 +136,17 @@ def _to_tuple(value: Any, count: int) -> tuple[Any, ...]:
 
 
 def _numel_factory(*size: Any, **kwargs: Any) -> int:
-    return math.prod(_iter_ints([size, kwargs.get("size", ())]))
+    return math.prod(_iter_leaves(int, [size, kwargs.get("size", ())]))
 
 
 def _numel_from_size(size: Any, *_: Any, **__: Any) -> int:
-    return math.prod(_iter_ints((size,)))
+    return math.prod(_iter_leaves(int, (size,)))
 
 
 def _numel_random(*args: Any, size: Any = None, **_: Any) -> int:
     """For randint and normal, whose integer arguments are values and not sizes."""
     return math.prod(
-        _iter_ints(size or next(arg for arg in args if isinstance(arg, (tuple, list))))
+        _iter_leaves(int, size or next(arg for arg in args if isinstance(arg, (tuple, list))))
     )
 
 
@@ -183,7 +174,7 @@ def _numel_pad(input: Tensor, pad: Sequence[int], *_: Any, **__: Any) -> int:
 
 
 def _numel_repeat(input: Tensor, *counts: Any, **kwargs: Any) -> int:
-    return input.numel() * math.prod(_iter_ints([counts, *kwargs.values()]))
+    return input.numel() * math.prod(_iter_leaves(int, [counts, *kwargs.values()]))
 
 
 def _numel_repeat_interleave(input: Tensor, repeats: Any, *_: Any, **__: Any) -> int:
@@ -197,7 +188,7 @@ def _numel_matmul(input: Tensor, other: Tensor, **_: Any) -> int:
 
 def _numel_einsum(equation: str, *args: Any) -> int:
     left, _, right = equation.replace(" ", "").partition("->")
-    operands = list(_iter_tensors(args))
+    operands = list(_iter_leaves(Tensor, args))
     sizes = {
         k: n
         for subscripts, tensor in zip(left.split(","), operands)
@@ -225,7 +216,7 @@ def _numel_index_select(input: Tensor, dim: int, index: Tensor, *_: Any, **__: A
 def _numel_getitem(input: Tensor, index: Any) -> int:
     if isinstance(index, Tensor) and index.dtype != torch.bool:
         return index.numel() * math.prod(input.shape[1:])
-    return max([input.numel(), *(tensor.numel() for tensor in _iter_tensors(index))])
+    return max([input.numel(), *(tensor.numel() for tensor in _iter_leaves(Tensor, index))])
 
 
 def _numel_adaptive_pool(input: Tensor, output_size: Any, *_: Any, **__: Any) -> int:
@@ -300,7 +291,8 @@ def _conv_at_center(
 ) -> Tensor:
     """Return a convolution's result with the value at its centre repeated everywhere."""
     convolve = (functional.conv1d, functional.conv2d, functional.conv3d)[weight.ndim - 3]
-    if min([0, *_iter_ints([padding])]) < 0 or min([1, *_iter_ints([stride, dilation])]) < 1:
+    steps = _iter_leaves(int, [stride, dilation])
+    if min([0, *_iter_leaves(int, [padding])]) < 0 or min([1, *steps]) < 1:
         return convolve(input, weight, bias, stride, padding, dilation, groups)  # torch raises
     shape = _conv_output_shape(input, weight, stride, padding, dilation)
     dilations = _to_tuple(dilation, input.ndim - 2)

@@ -1,8 +1,7 @@
 """Golden outputs: a stored input and the output of every stage of a model, to verify it later."""
 
-import dataclasses
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy as np
@@ -10,7 +9,7 @@ import torch
 from torch import Tensor
 
 from registry.composition.published import infer_as_published
-from registry.contract import Batch
+from registry.contract import Batch, iter_fields
 from registry.image_size import ImageSize, as_pair
 from registry.runtime.modules import eval_mode
 from zoo.package.safetensors_io import read_header, read_tensors
@@ -115,22 +114,9 @@ def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
                 source=scaled["source"], driving=scaled["driving"], target=scaled["driving"]
             )
             outputs = {"": infer_as_published(model, batch)}
-    stages = (stage for name, value in outputs.items() for stage in _iter_tensors(value, name))
-    return {key: _subsample(tensor) for key, tensor in stages}
-
-
-def _iter_tensors(value: Any, prefix: str) -> Iterator[tuple[str, Tensor]]:
-    """Yield the non-empty tensors in nested dataclasses and dicts, with their dotted names."""
-    if isinstance(value, Tensor):
-        if value.numel():  # skips the empty landmarks of a model that has none
-            yield prefix, value
-    elif dataclasses.is_dataclass(value):
-        for field in dataclasses.fields(value):
-            child = getattr(value, field.name)
-            yield from _iter_tensors(child, f"{prefix}.{field.name}".lstrip("."))
-    elif isinstance(value, Mapping):
-        for key, child in value.items():
-            yield from _iter_tensors(child, f"{prefix}.{key}")
+    stages = (stage for name, value in outputs.items() for stage in iter_fields(name, value))
+    # skips the empty landmarks of a model that has none
+    return {key: _subsample(x) for key, x in stages if isinstance(x, Tensor) and x.numel()}
 
 
 def compare_golden(model: Any, golden: Mapping[str, Tensor]) -> dict[str, float]:
