@@ -1,7 +1,6 @@
 """Build components from nested config dicts, children first; errors name the config path."""
 
 import math
-import os
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from types import UnionType
@@ -154,10 +153,9 @@ def build_initialized(cfg: Any, path: str, slot: Any) -> Any:
 
 def _total_memory_bytes() -> int:
     """Return the size of this machine's physical memory."""
-    try:
-        return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    except AttributeError, ValueError, OSError:  # no sysconf on Windows
-        return 2**36
+    import psutil
+
+    return int(psutil.virtual_memory().total)
 
 
 def without_pretrained(node: Any, path: str = "model") -> Any:

@@ -23,7 +23,6 @@ A benchmark states how a score is measured, and only scores of one benchmark can
 that a package holds are ``Entry.results``.
 """
 
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -220,13 +219,9 @@ def describe_error(error: Exception) -> str:
 
 def warn_at_caller(code: str, message: str) -> None:
     """Warn at the caller's line outside this package: only such warnings are shown by default."""
-    from registry.findings import KeypointZooWarning, as_finding, warn  # lazy: imports mmengine
+    from registry.findings import as_finding, find_user_stacklevel, warn  # lazy: imports mmengine
 
-    level, frame = 1, sys._getframe()
-    while frame.f_back is not None and frame.f_globals.get("__name__", "").split(".")[0] == "zoo":
-        level, frame = level + 1, frame.f_back
-    finding = as_finding(escape_control_characters(message), code)
-    warn(finding, level, KeypointZooWarning)
+    warn(as_finding(escape_control_characters(message), code), find_user_stacklevel())
 
 
 def join_benchmarks(

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
+import numpy as np
 import torch
 from mmengine.logging import MMLogger
 from mmengine.optim import DefaultOptimWrapperConstructor
@@ -229,12 +230,8 @@ def lr_factor(points: Any, iteration: int) -> float:
         return 1.0
     before = [p for p in points if p[0] <= iteration]
     after = [p for p in points if p[0] > iteration]
-    if not before:
-        return float(after[0][1])
-    if not after:
-        return float(before[-1][1])
-    (start, start_factor), (end, end_factor) = before[-1], after[0]
-    return float(start_factor + (end_factor - start_factor) * (iteration - start) / (end - start))
+    iterations, factors = zip(*before[-1:], *after[:1])
+    return float(np.interp(iteration, iterations, factors))
 
 
 class WeightAverage(AveragedModel):
