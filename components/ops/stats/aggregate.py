@@ -9,6 +9,7 @@ from numpy.typing import NDArray
 
 Array = NDArray[np.float64]
 
+NUM_RESAMPLES = 1000  # of the bootstrap
 MAX_DRAWS = 2**20  # that the bootstrap holds in memory at a time
 
 
@@ -115,9 +116,7 @@ def _assign_activities(clips: NDArray[np.str_], activities: Sequence[str]) -> ND
     return groups
 
 
-def _bootstrap(
-    scores: Array, clips: NDArray[np.str_], groups: NDArray[np.int64], num_resamples: int = 1000
-) -> list[float]:
+def _bootstrap(scores: Array, clips: NDArray[np.str_], groups: NDArray[np.int64]) -> list[float]:
     """Resample whole clips within their activity: frames of a clip are not independent."""
     clip = np.unique(clips, return_inverse=True)[1]
     if not clip.any():  # one clip
@@ -131,8 +130,8 @@ def _bootstrap(
         members = np.flatnonzero(clip_groups == group)
         group_means = []
         step = max(MAX_DRAWS // len(members), 1)
-        for start in range(0, num_resamples, step):
-            shape = (min(step, num_resamples - start), len(members))
+        for start in range(0, NUM_RESAMPLES, step):
+            shape = (min(step, NUM_RESAMPLES - start), len(members))
             resampled = members[rng.integers(len(members), size=shape)]
             group_means.append(sums[resampled].sum(axis=1) / counts[resampled].sum(axis=1))
         means.append(np.concatenate(group_means))

@@ -11,6 +11,7 @@ from components.ops.warp import warp
 
 CHANNELS = 48  # principal components on which a map is fitted; more only cost time
 STIFFNESS = 0.3  # of a map between two faces
+NUM_STEPS = 60  # of gradient descent on a map
 SIZE_STEP = 1.25  # between the sides of the windows that are tried
 
 
@@ -36,7 +37,7 @@ def search(pattern: Tensor, features: Tensor, max_share: float = 1.0) -> tuple[f
 
 
 def fit_map(
-    features: Tensor, other: Tensor, weights: Tensor, stiffness: float, steps: int = 60
+    features: Tensor, other: Tensor, weights: Tensor, stiffness: float
 ) -> tuple[Tensor, float]:
     """Return a smooth map from one image to another that makes their features agree.
 
@@ -46,7 +47,6 @@ def fit_map(
         features, other: (1, C, n, n), vectors of length 1.
         weights: (n, n), how much each place of the first image counts.
         stiffness: the weight of the penalty on bending; an affine map costs nothing.
-        steps: of gradient descent.
 
     Returns:
         The displacement (1, 2, n, n) of each place, and the mean cosine of the matched features.
@@ -65,8 +65,8 @@ def fit_map(
         levels = [first.new_zeros(1, 2, k, k, requires_grad=True) for k in (4, 8, 16)]
         optimizer = torch.optim.Adam(levels, 4e-3)
         optimizer.add_param_group({"params": [affine], "lr": 0.015})
-        schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, steps)
-        for _ in range(steps):
+        schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, NUM_STEPS)
+        for _ in range(NUM_STEPS):
             enlarged = [F.interpolate(each, side, mode="bicubic") for each in levels]
             bend = torch.stack(enlarged).sum(dim=0)
             shifts = pixels @ affine[:, :2].T + affine[:, 2] + bend.movedim(1, -1)

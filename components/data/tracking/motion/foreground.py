@@ -57,23 +57,21 @@ def downscale(frame: Array) -> Array:
     return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_AREA)
 
 
-def sample_frames(
-    frames: Iterable[Array], count: int = NUM_BACKGROUND_SAMPLES
-) -> tuple[Array, int]:
-    """Return fewer than 2 `count` evenly spaced, downscaled frames (N, H, W, 3), and the total."""
+def sample_frames(frames: Iterable[Array]) -> tuple[Array, int]:
+    """Return evenly spaced, downscaled frames (N, H, W, 3) for a background, and the total."""
     samples = np.empty((0, 1, 1, 3), np.uint8)
     num_samples, stride, num_frames = 0, 1, 0
     for frame in frames:
         if num_frames % stride == 0:
             sample = expand_gray(downscale(frame))
             if not num_frames:  # one buffer of a fixed size, however long the recording is
-                samples = np.empty((2 * count, *sample.shape), sample.dtype)
+                samples = np.empty((2 * NUM_BACKGROUND_SAMPLES, *sample.shape), sample.dtype)
             samples[num_samples] = sample
             num_samples += 1
-            if num_samples == 2 * count:
-                for index in range(1, count):
+            if num_samples == len(samples):
+                for index in range(1, NUM_BACKGROUND_SAMPLES):
                     samples[index] = samples[2 * index]
-                num_samples, stride = count, 2 * stride
+                num_samples, stride = NUM_BACKGROUND_SAMPLES, 2 * stride
         num_frames += 1
     return samples[:num_samples], num_frames
 
