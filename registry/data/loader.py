@@ -19,7 +19,6 @@ from typing import Any
 import numpy as np
 import torch
 from torch import Tensor
-from torch.utils._pytree import tree_leaves
 from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 
 from registry.build import build
@@ -455,7 +454,11 @@ def iter_batches(dataset: Any, indices: Sequence[int], batch_size: int, workers:
 
 def _count_bytes(value: Any) -> int:
     """Return the bytes of the tensors in a collated batch."""
-    return sum(leaf.nbytes for leaf in tree_leaves(value) if isinstance(leaf, Tensor))
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, (list, tuple)):
+        return sum(map(_count_bytes, value))
+    return value.nbytes if isinstance(value, Tensor) else 0
 
 
 def training_subset(length: int, train_size: int | None, limit: int) -> list[int]:
