@@ -7,7 +7,14 @@ from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin
 
 from registry.conditions import find_ineffective
-from registry.errors import ConfigError, InterfaceError, OptionError, did_you_mean, format_error
+from registry.errors import (
+    ConfigError,
+    InterfaceError,
+    OptionError,
+    did_you_mean,
+    format_error,
+    prefix_errors,
+)
 from registry.protocols import PROTOCOLS, get_role, required_methods
 from registry.roles import ROLES, Role
 from registry.signatures import read_signature
@@ -229,10 +236,8 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
     """
     name, accepted = registered_name(name, path, slot), _accepted_roles(slot)
     role = find_role(name, path, slot)
-    try:
+    with prefix_errors(path, ConfigError):
         cls = role.get(name)
-    except ConfigError as error:
-        raise ConfigError(f"{path}: {error}") from error
     protocols = [protocol for _, protocol in accepted if protocol is not None]
     mismatches = [protocol_mismatch(cls, protocol) for protocol in protocols]
     if protocols and all(mismatches):

@@ -16,7 +16,7 @@ from types import NoneType
 from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from registry import plugins
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from registry.roles import ROLES
 from registry.signatures import read_signature
 from registry.typecheck import get_constructor_hints
@@ -81,14 +81,12 @@ def read_component_doc(name: str) -> ComponentDoc:
     owners = " and ".join(sorted(plugins.distribution_name(entry) for entry in entries))
     if len(entries) > 1:
         raise ConfigError(f"'{name}' is provided by {owners}. Uninstall one of them.")
-    try:
+    with prefix_errors(f"'{name}' of the plugin {owners} cannot be used", ConfigError):
         module, attribute = plugins.entry_point_target(entries[0])
         file = plugins.find_module_file(module)
         if file is None:
             raise ConfigError(f"there is no module '{module}'.")
         return _read_class_doc(name, file, attribute)
-    except ConfigError as error:
-        raise ConfigError(f"'{name}' of the plugin {owners} cannot be used: {error}") from error
 
 
 def _read_class_doc(name: str, file: Path, class_name: str | None) -> ComponentDoc:
@@ -165,10 +163,8 @@ def get_docstring(obj: Any) -> str:
     """
     if sys.flags.optimize < 2:
         return inspect.cleandoc(vars(obj).get("__doc__") or "")
-    try:
+    with prefix_errors(f"the docstring of {obj} cannot be read", OSError, TypeError):
         tree = _tree(Path(inspect.getfile(obj)))
-    except (OSError, TypeError) as error:
-        raise ConfigError(f"the docstring of {obj} cannot be read: {error}") from error
     qualname = obj.__qualname__ if isinstance(obj, type) else ""
     for node, name in iter_documented(tree, ""):
         if name == qualname:
@@ -178,11 +174,9 @@ def get_docstring(obj: Any) -> str:
 
 @cache
 def _tree(file: Path) -> ast.Module:
-    try:
+    with prefix_errors(f"{file} cannot be read", OSError, SyntaxError, ValueError):
         # without optimize=0, the tree would lose its docstrings under python -OO too
         return ast.parse(file.read_text(encoding="utf-8"), file.name, optimize=0)
-    except (OSError, SyntaxError, ValueError) as error:
-        raise ConfigError(f"{file} cannot be read: {error}") from error
 
 
 def _registered_names(node: ast.ClassDef) -> set[str]:

@@ -2,7 +2,7 @@
 
 import difflib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 
@@ -29,6 +29,22 @@ class MissingWeightsError(ConfigError):
 
     def __str__(self) -> str:
         return " ".join(self.args)
+
+
+@contextmanager
+def prefix_errors(
+    prefix: object,
+    *caught: type[Exception],
+    advice: str = "",
+    raises: type[Exception] = ConfigError,
+    describe: Callable[[Exception], str] = str,
+) -> Iterator[None]:
+    """Raise a block's errors of the ``caught`` classes again as ``PREFIX: ERROR. ADVICE``."""
+    try:
+        yield
+    except caught as error:
+        suffix = f". {advice}" if advice else ""
+        raise raises(f"{prefix}: {describe(error)}{suffix}") from error
 
 
 @contextmanager

@@ -33,6 +33,7 @@ from components.data.store.reader import FrameStore, is_prepared, prepare_hint, 
 from components.data.synthetic.arguments import check_choices
 from components.datasets.frames import Frames
 from registry.data.map_style import MapStyleDataset
+from registry.errors import prefix_errors
 from registry.findings import Finding, warn, with_origin
 from registry.image_size import ImageSize, aspect_of
 from registry.roles import DATASETS
@@ -248,10 +249,8 @@ class Poses(MapStyleDataset):
             if units == "auto":
                 own_units = "pixels" if self._has_crops else guess_units(labels.xy)
             pose_units += [own_units] * len(labels)
-            try:
+            with prefix_errors(f"datasets/poses: '{file}'", ValueError, raises=ValueError):
                 named, own_meanings = name_keypoints(labels, order, mentioned, remarks)
-            except ValueError as error:
-                raise ValueError(f"datasets/poses: '{file}': {error}") from error
             parts[file] = normalize_scores(named)
             meanings |= own_meanings
         return join_poses(parts, remarks), np.array(pose_units), meanings

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.metrics._base import ImageScore
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from registry.io.downloads import local_state_dict, torchvision_state_dict
 from registry.io.external_weights import read_weights
 from registry.roles import METRICS
@@ -71,10 +71,8 @@ def lpips_network(trunk: str) -> nn.Module:
     if state is None:
         _init_random(network.net)
     else:
-        try:
+        with prefix_errors(f"{trunk}: not weights of AlexNet", RuntimeError):
             network.net.load_state_dict(state)
-        except RuntimeError as error:
-            raise ConfigError(f"{trunk}: not weights of AlexNet: {error}.") from error
     return network.requires_grad_(False).eval()
 
 

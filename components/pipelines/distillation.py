@@ -13,7 +13,7 @@ from components.training.fit_encoder import read_prior_poses
 from components.wiring.connections import connect_detector
 from registry.contract import Batch, Landmarks, Outputs, need, nested
 from registry.data.loader import RunCache
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from registry.protocols import BatchPredictor, Bottleneck, Encoder, Pipeline, ShapePrior
 from registry.roles import PIPELINES
 
@@ -102,12 +102,10 @@ class Distillation(BasePipeline):
         if self.prior is not None:
             poses = read_prior_poses(cache.prior, cache.prior_size, cache.seed, MAX_POSES)
             landmarks = torch.from_numpy(items.xy)
-            try:
+            with prefix_errors("model.prior", ValueError):
                 self.prior.learn_unpaired(
                     landmarks, torch.empty(0) if poses is None else poses.float()
                 )
-            except ValueError as error:
-                raise ConfigError(f"model.prior: {error}.") from error
             items.xy = self.prior(landmarks.to(device)).detach().float().cpu().numpy()
         return items
 

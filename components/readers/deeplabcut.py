@@ -119,12 +119,7 @@ class DeepLabCut:
         folder = search or project / "videos"
         folder_videos = sorted(filter(is_video, folder.glob("*")), key=natural_sort_key)
         stored = config.videos or tuple(path.absolute().as_posix() for path in folder_videos)
-        try:
-            located = locate_files(stored, project, search, VIDEO_SUFFIXES)
-        except ValueError as error:
-            raise ValueError(
-                f"readers/deeplabcut: {error}. Point to the right folder with --set videos=PATH."
-            ) from error
+        located = locate_files(stored, project, search, VIDEO_SUFFIXES, "readers/deeplabcut")
         self._notes += [
             f"no video '{path}', so it is left out. Say where it is with --set videos=FOLDER."
             for index, path in enumerate(stored)

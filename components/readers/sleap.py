@@ -84,12 +84,7 @@ class SLEAP:
             if index in first_frames or not s.is_folder
         }
         distinct = list(dict.fromkeys(stored.values()))
-        try:
-            located = locate_files(distinct, raw.parent, search, VIDEO_SUFFIXES)
-        except ValueError as error:
-            raise ValueError(
-                f"readers/sleap: {error}. Point to the right folder with --set videos=PATH."
-            ) from error
+        located = locate_files(distinct, raw.parent, search, VIDEO_SUFFIXES, "readers/sleap")
         files = {}
         for index in sorted(first_frames):
             source, name = sources[index], stored[index]

@@ -18,7 +18,7 @@ from registry.data.loader import (
     to_batch,
     training_subset,
 )
-from registry.errors import ConfigError
+from registry.errors import prefix_errors
 from registry.framing import unwrap_dataset
 from registry.roles import DATASETS, ENCODERS
 from registry.signatures import call_optional, find_method
@@ -84,12 +84,9 @@ def fit_to_images(
         dataset, training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES), BATCH_SIZE
     )
     images = (need(to_batch(arrays, device), "driving") for arrays in batches)
-    try:
+    advice = "Use images with some background around the subject."
+    with prefix_errors("data.train", ValueError, advice=advice):
         encoder.learn_images(images, mean_pose)
-    except ValueError as error:
-        raise ConfigError(
-            f"data.train: {error}. Use images with some background around the subject."
-        ) from error
 
 
 def iter_masked_images(

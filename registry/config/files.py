@@ -14,7 +14,7 @@ from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupporte
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import YAML_SUFFIXES, read_json
 from registry.config.variables import bound_names
-from registry.errors import ConfigError, did_you_mean, format_error
+from registry.errors import ConfigError, did_you_mean, format_error, prefix_errors
 from registry.findings import Finding, warn
 from registry.image_size import is_pair, require_square
 from registry.migrations.configs import migrate_config
@@ -59,12 +59,10 @@ def read_config(
     cfg = to_plain(cfg)
     if BASE_KEY in cfg:  # reading a run must never execute a file
         raise ConfigError(f"{label}: only a .py or .yaml config can have a {BASE_KEY}.")
-    try:
+    with prefix_errors(label, ConfigError):
         # a program may add notes to a loaded config, such as the infinity of a best score
         notes = {key for key in cfg if "model" in cfg and _is_note(key, cfg[key])}
         check_json_types({key: value for key, value in cfg.items() if key not in notes})
-    except ConfigError as error:
-        raise ConfigError(f"{label}: {error}") from error
     for key in SECTION_NAMES:
         expected, type_name = (list, "list") if key == "plugins" else (dict, "dict")
         if not isinstance(cfg.get(key, expected()), expected):

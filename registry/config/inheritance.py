@@ -31,7 +31,7 @@ from registry.config.syntax import (
     read_text,
 )
 from registry.config.variables import pin_variables
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from registry.typecheck import check_json_types
 
 BASE_KEY = "_base_"
@@ -178,10 +178,8 @@ class ConfigFile:
         for statement in self.tree.body:
             for alias in statement.names if isinstance(statement, ast.ImportFrom) else []:
                 cfg.pop(alias.asname or alias.name, None)
-        try:
+        with prefix_errors(self.path, ConfigError):
             check_json_types({key: value for key, value in cfg.items() if key != WRITTEN_KEY})
-        except ConfigError as error:
-            raise ConfigError(f"{self.path}: {error}") from error
         return without_merge_marks(cfg)
 
     def _named_train_keys(self) -> list[str]:

@@ -17,7 +17,7 @@ from registry.config.options import select_variables
 from registry.config.sections import is_recipe
 from registry.config.swaps import find_swaps
 from registry.config.syntax import YAML_SUFFIXES
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError, did_you_mean, prefix_errors
 
 CONFIG_SUFFIXES = (".py", *YAML_SUFFIXES)
 MAX_INIT_DEPTH = 10  # init configs that start from each other
@@ -131,10 +131,8 @@ class InitConfigResolver:
         return {name: source for name, source in sources.items() if source is not None}
 
     def _resolve_one(self, name: str, source: Source, options: Mapping[str, Any]) -> dict[str, Any]:
-        try:
+        with prefix_errors(f"train.init: {name}, which is trained first", ConfigError):
             return self.resolve(source, options, chain=(*self.chain, name))
-        except ConfigError as error:
-            raise ConfigError(f"train.init: {name}, which is trained first: {error}") from error
 
 
 def _edits_since_named(name: str, edits: Sequence[Edit]) -> list[Edit]:

@@ -12,7 +12,7 @@ import numpy as np
 import torch
 
 from components.layers.pretrained.vgg import CONVS
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from zoo.convert.torch_checkpoint import State
 
 BATCH_NORM_EPS = 1e-5
@@ -31,13 +31,10 @@ def load(path: str | Path) -> State:
         import h5py
     except ImportError as error:
         raise ConfigError(f"reading {path} needs h5py: pip install h5py.") from error
-    try:
-        with h5py.File(path, "r") as file:
-            return _read_convolutions(file["data"])
-    except (OSError, KeyError, ValueError, TypeError, AttributeError) as error:
-        raise ConfigError(
-            f"{path} is not the release's vgg16.caffemodel.h5: {error}. Download it again."
-        ) from error
+    problem = f"{path} is not the release's vgg16.caffemodel.h5"
+    damage = OSError, KeyError, ValueError, TypeError, AttributeError
+    with prefix_errors(problem, *damage, advice="Download it again."), h5py.File(path, "r") as file:
+        return _read_convolutions(file["data"])
 
 
 def _read_convolutions(data: Any) -> State:

@@ -18,7 +18,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.binary.encodings import iter_fields, masked_crc32c, read_varint
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 
 TABLE_MAGIC = 0xDB4775248B80FB57
 MAX_INDEX_BYTES = 1 << 20  # bytes; the index of a model with 500 variables has 30 kB
@@ -31,6 +31,7 @@ DTYPE, SHAPE, SHARD_ID, OFFSET, SIZE, CHECKSUM, SLICES = range(1, 8)
 
 Fields = dict[int, Any]  # by field number; one that is 0 is left out
 DAMAGE_ERRORS = (ValueError, LookupError, TypeError, struct.error)
+ADVICE = "Copy or download it again."
 
 
 def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[np.float32]]:
@@ -49,7 +50,8 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
         raise ConfigError(
             f"{index} is not a checkpoint's index: it has over {MAX_INDEX_BYTES} bytes."
         )
-    try:
+    problem = f"{index} is not an index of a TensorFlow checkpoint, or is damaged"
+    with prefix_errors(problem, *DAMAGE_ERRORS, advice=ADVICE):
         entries = dict(_iter_entries(index.read_bytes()))
         if b"" not in entries:
             raise ValueError("it has no header")
@@ -58,15 +60,10 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
             raise ValueError("its numbers are big-endian")
         names = filter(select, map(bytes.decode, entries))
         selected = {name: dict(iter_fields(entries[name.encode()])) for name in names}
-    except DAMAGE_ERRORS as error:
-        raise ConfigError(
-            f"{index} is not an index of a TensorFlow checkpoint, or is damaged: {error}. Copy or "
-            "download it again."
-        ) from error
     arrays: dict[str, NDArray[np.float32]] = {}
     remaining_bytes = sum(file.stat().st_size for file in data_files.values())
     for name, entry in selected.items():
-        try:
+        with prefix_errors(f"{index}: cannot read '{name}'", *DAMAGE_ERRORS, advice=ADVICE):
             shard, num_shards = entry.get(SHARD_ID, 0), header.get(NUM_SHARDS, 0)
             file = data_files.get(f"data-{shard:05d}-of-{num_shards:05d}")
             if file is None:
@@ -75,10 +72,6 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
             if remaining_bytes < 0:
                 raise ValueError("tensors overlap")
             arrays[name] = _read_tensor(entry, file)
-        except DAMAGE_ERRORS as error:
-            raise ConfigError(
-                f"{index}: cannot read '{name}': {error}. Copy or download it again."
-            ) from error
     return arrays
 
 

@@ -18,7 +18,7 @@ from torch import Tensor, nn
 
 from components.pipelines.articulated import Articulated
 from components.pipelines.student import Student
-from registry.errors import did_you_mean
+from registry.errors import did_you_mean, prefix_errors
 from registry.framing import has_same_geometry, summarize
 from registry.image_size import ImageSize, as_pair, as_size
 from registry.io.atomic import atomic_write
@@ -295,12 +295,10 @@ def _max_differences(
     """Return the maximum difference of each output; infinite if the shapes differ."""
     differences = dict.fromkeys(names, 0.0)
     for batch, outputs in zip(batches, expected, strict=True):
-        try:
+        # runtimes raise all kinds, mostly for a hard-coded batch size
+        problem = f"the exported file fails on a batch of {len(batch[0])}"
+        with prefix_errors(problem, Exception, raises=IntegrityError, describe=_first_line):
             actual = list(exported(*batch))
-        except Exception as error:  # runtimes raise all kinds, mostly for a hard-coded batch size
-            raise IntegrityError(
-                f"the exported file fails on a batch of {len(batch[0])}: {_first_line(error)}"
-            ) from error
         for name, found, wanted in zip(names, actual, outputs, strict=True):
             difference = (found - wanted).abs().max() if found.shape == wanted.shape else math.inf
             differences[name] = float(np.maximum(differences[name], float(difference)))

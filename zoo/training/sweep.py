@@ -21,7 +21,7 @@ from registry.config.locations import config_name
 from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
 from registry.data.digests import check_finished_run
-from registry.errors import ConfigError, RunError
+from registry.errors import ConfigError, RunError, prefix_errors
 from registry.io import provenance
 from registry.io.atomic import write_json
 from registry.io.folders import lock_file_of
@@ -183,12 +183,10 @@ def resolve_runs(runs: Sequence[SweepRun]) -> list[SweepRun]:
     given: dict[int, set[str]] = {}  # for all runs of a config, as a grid may hold its own value
     last_of_group = {run.group: run for run in runs}
     for run in runs:
-        try:
+        with prefix_errors(run.group, ConfigError):
             cfg = run.load_config()
             if run is last_of_group[run.group] and not run.is_finished():
                 dry_run(cfg)
-        except ConfigError as error:
-            raise ConfigError(f"{run.group}: {error}") from error
         configs.append(dict(cfg))
         given.setdefault(id(run.config), set()).update(_find_given(cfg, run.options))
     return [

@@ -20,6 +20,7 @@ from components.data.formats.spreadsheet import is_image_name
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.sources.moved_files import fold_name, path_parts
+from registry.errors import prefix_errors
 from registry.findings import as_finding, warn
 from registry.type_aliases import Array
 
@@ -94,13 +95,11 @@ def match_frames(
     """
     context, matcher = f"{context}: '{file}'", _Matcher(labels, Path(file), recordings)
     needed = np.unique(labels.frame_ids) if len(labels) else slice(None)
-    try:
+    with prefix_errors(context, ValueError, raises=ValueError):
         for names in _iter_spellings(labels):
             places, notes = matcher.match(names)
             if (places[needed, 0] >= 0).any():
                 break
-    except ValueError as error:
-        raise ValueError(f"{context}: {error}.") from error
     if not (places[needed, 0] >= 0).any():
         raise NoFrameError(f"{context} names no frame: {_describe_mismatch(labels, recordings)}")
     matched = np.flatnonzero(places[:, 0] >= 0)

@@ -8,7 +8,10 @@ from collections.abc import Sequence
 from itertools import takewhile
 from pathlib import Path
 
+from registry.errors import prefix_errors
+
 SEARCH_DEPTH = 4  # levels of subfolders that are searched for a moved file
+ADVICE = "Point to the right folder with --set videos=PATH."
 
 
 def path_parts(path: str) -> tuple[str, ...]:
@@ -59,7 +62,7 @@ def _match_paths(stored: Sequence[str], local: Sequence[str]) -> dict[int, int]:
 
 
 def locate_files(
-    stored: Sequence[str], base: Path, search: Path | None, suffixes: Sequence[str]
+    stored: Sequence[str], base: Path, search: Path | None, suffixes: Sequence[str], reader: str
 ) -> dict[int, Path]:
     """Find the files that a label file names; returns those found, by index.
 
@@ -69,6 +72,7 @@ def locate_files(
             below it and in the folders beside it.
         search: a file or folder that the user pointed to; it takes precedence.
         suffixes: that a file may have instead of its stored one, after a conversion.
+        reader: its registered name, for the error message.
 
     Raises:
         ValueError: a file could be one of several.
@@ -90,7 +94,9 @@ def locate_files(
         used = {path.resolve() for path in located.values()}
         files = [file for file in dict.fromkeys(files) if file.resolve() not in used]
         # videos that were found compete too, or a copy of one would pass for its missing namesake
-        for source, index in _match_paths(stored, [file.as_posix() for file in files]).items():
+        with prefix_errors(reader, ValueError, advice=ADVICE, raises=ValueError):
+            matches = _match_paths(stored, [file.as_posix() for file in files])
+        for source, index in matches.items():
             located.setdefault(source, files[index])
 
     if search is not None:

@@ -11,7 +11,7 @@ from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
 from components.layers.pretrained.transformers_backbone import TransformersBackbone, model_file
-from registry.errors import ConfigError, MissingWeightsError, did_you_mean
+from registry.errors import ConfigError, MissingWeightsError, did_you_mean, prefix_errors
 from registry.image_size import ImageSize
 from registry.io.downloads import call_with_timeout, hub_file
 from registry.io.external_weights import read_weights
@@ -97,15 +97,13 @@ def load_backbone(
     state = read_backbone_weights(_find_weights_file("timm", name, weights))
     file_keys = set(state)
     options |= {"pretrained": True, "pretrained_cfg_overlay": {"state_dict": state}}
-    try:
-        with _SkipRandomInit():
-            backbone: Any = _create_model(name, layers, options)
-    except RuntimeError as error:  # a shape differs
-        raise ConfigError(f"{weights}: not the weights of timm's '{name}': {error}") from error
+    problem = f"{weights}: not the weights of timm's '{name}'"
+    with prefix_errors(problem, RuntimeError), _SkipRandomInit():  # if a shape differs
+        backbone: Any = _create_model(name, layers, options)
     # timm loads features non-strictly: tensors missing from the file would stay random
     missing = [key for key in backbone.model.state_dict() if key not in file_keys]
     if missing:
-        raise ConfigError(f"{weights}: not the weights of timm's '{name}': no '{missing[0]}'.")
+        raise ConfigError(f"{problem}: no '{missing[0]}'.")
     return backbone
 
 
@@ -266,16 +264,12 @@ def _check_hub_reachable(name: str) -> None:
 def _create_model(name: str, layers: Sequence[int] | None, options: dict[str, Any]) -> nn.Module:
     import timm
 
-    try:
+    problem = f"timm's '{name}' does not accept these arguments"
+    with prefix_errors(problem, TypeError, advice="Set image_size for transformers only."):
         if layers is None:
             # the getter returns (B, C, h, w) for every architecture and keeps the model's names
             return timm.create_model(name, features_only=True, feature_cls="getter", **options)
         model = _create_whole_model(name, options)
-    except TypeError as error:
-        raise ConfigError(
-            f"timm's '{name}' does not accept these arguments: {error}. Set image_size for "
-            "transformers only."
-        ) from error
     return _Intermediates(model, layers)
 
 

@@ -12,7 +12,7 @@ from components.layers.pretrained.feature_stages import (
     PROBE_SIZE,
     FeatureStages,
 )
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError, did_you_mean, prefix_errors
 from registry.io.downloads import torchvision_state_dict
 
 # DenseNet's published files have norm.1 for the layer norm1.
@@ -44,14 +44,13 @@ class TorchvisionBackbone(FeatureStages):
         trunk = _get_trunk(model, architecture)
         if not isinstance(weights, str):
             weights = {DOTTED_LAYER.sub(r"\1", key): value for key, value in weights.items()}
-            try:
+            problem = f"not the weights of torchvision's '{name}'"
+            with prefix_errors(problem, RuntimeError):  # if a shape differs
                 missing = model.load_state_dict(weights, strict=False).missing_keys
-            except RuntimeError as error:  # a shape differs
-                raise ConfigError(f"not the weights of torchvision's '{name}': {error}") from error
             needed = {id(tensor) for tensor in trunk.state_dict(keep_vars=True).values()}
             tensors = model.state_dict(keep_vars=True)
             if key := next((key for key in missing if id(tensors[key]) in needed), None):
-                raise ConfigError(f"not the weights of torchvision's '{name}': no '{key}'.")
+                raise ConfigError(f"{problem}: no '{key}'.")
         self.channels_last = isinstance(model, models.SwinTransformer)
         preprocess = published.transforms()
         normalization = {key: getattr(preprocess, key) for key in IMAGENET_NORMALIZATION}

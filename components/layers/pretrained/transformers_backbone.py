@@ -14,7 +14,7 @@ from components.layers.pretrained.feature_stages import (
     PROBE_SIZE,
     FeatureStages,
 )
-from registry.errors import ConfigError, MissingWeightsError, format_error
+from registry.errors import ConfigError, MissingWeightsError, format_error, prefix_errors
 from registry.findings import Finding, warn
 from registry.io.downloads import hub_file
 from registry.io.hub_models import split_revision
@@ -141,10 +141,8 @@ def model_file(name: str, filename: str) -> Path:
 
 def _read_json(name: str, filename: str) -> dict[str, Any]:
     file = model_file(name, filename)
-    try:
+    with prefix_errors(f"{file} is damaged", ValueError, TypeError, describe=format_error):
         return dict(json.loads(file.read_bytes()))
-    except (ValueError, TypeError) as error:
-        raise ConfigError(f"{file} is damaged: {format_error(error)}") from error
 
 
 def _read_normalization(name: str) -> Mapping[str, Any] | None:
@@ -221,12 +219,10 @@ def _create_network(
     options = {"add_pooling_layer": False} if config.model_type in ("vit", "deit") else {}
     if weights is None:
         return cls(config, **options)
-    try:
+    with prefix_errors(f"not the weights of '{name}'", RuntimeError, describe=format_error):
         network, info = cls.from_pretrained(
             None, config=config, state_dict=weights, output_loading_info=True, **options
         )
-    except RuntimeError as error:  # a shape differs
-        raise ConfigError(f"not the weights of '{name}': {format_error(error)}") from error
     # a classifier has no normalisation after each stage, which starts as the identity
     needed = needed or [key for key in network.state_dict() if "hidden_states_norms" not in key]
     if missing := sorted(key for key in info["missing_keys"] if key in needed):

@@ -13,7 +13,7 @@ from mmengine.registry import VISUALIZERS
 from mmengine.visualization import TensorboardVisBackend
 
 from registry.config.runner_keys import as_list
-from registry.errors import ConfigError, format_error
+from registry.errors import ConfigError, format_error, prefix_errors
 from registry.io.atomic import write_json
 from registry.training.engine.dashboard_backends import Dashboard, Status, build_dashboard
 from registry.training.engine.mmengine_classes import find_class
@@ -75,12 +75,9 @@ class Dashboards:
             with suppress(OSError, ValueError, TypeError):  # then they begin new ones
                 run_ids = dict(json.loads(self._run_ids_file.read_bytes()))
         for name, dashboard in self._dashboards.items() if get_rank() == 0 else ():
-            try:
+            problem = f"visualizer: {name} cannot start"
+            with prefix_errors(problem, Exception, describe=format_error):
                 run_id = dashboard.start(cfg if self._logs_config else None, run_ids.get(name))
-            except Exception as error:
-                raise ConfigError(
-                    f"visualizer: {name} cannot start: {format_error(error)}"
-                ) from error
             self._opened.append(dashboard)
             if run_id is not None:
                 run_ids[name] = run_id

@@ -6,7 +6,7 @@ from typing import Any
 from mmengine.registry import Registry
 
 from registry.config.runner_keys import check_has_type
-from registry.errors import ConfigError, did_you_mean, format_error
+from registry.errors import ConfigError, did_you_mean, format_error, prefix_errors
 from registry.typecheck import get_arguments
 
 
@@ -44,7 +44,5 @@ def build_class(registry: Registry, node: Mapping[str, Any], path: str, *args: A
         ConfigError: see :func:`find_class`; or the constructor has failed.
     """
     cls = find_class(registry, node, path)
-    try:
+    with prefix_errors(f"{path}: {node['type']}", Exception, describe=format_error):
         return cls(*args, **{key: value for key, value in node.items() if key != "type"})
-    except Exception as error:
-        raise ConfigError(f"{path}: {node['type']}: {format_error(error)}") from error

@@ -17,7 +17,7 @@ from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
 from registry.config.runner_keys import as_list, check_keys, runner_settings
 from registry.config.sections import Train
-from registry.errors import ConfigError, did_you_mean, format_error
+from registry.errors import ConfigError, did_you_mean, format_error, prefix_errors
 from registry.findings import Finding
 from registry.training.engine.mmengine_classes import build_class
 from registry.training.optim.muon import Muon
@@ -84,7 +84,7 @@ def build_optimizer(
         return _build_named_optimizer(node, param_groups, settings)
     betas = (settings.betas[0], settings.betas[1])
     optimizer_class = partial(Muon, factor=settings.muon) if settings.muon else torch.optim.Adam
-    try:
+    with prefix_errors("train", ValueError):
         return optimizer_class(
             param_groups,
             lr=settings.lr,
@@ -92,8 +92,6 @@ def build_optimizer(
             weight_decay=settings.weight_decay,
             fused=True,
         )
-    except ValueError as error:
-        raise ConfigError(f"train: {error}.") from error
 
 
 def describe_trained_losses(module: TrainModule) -> Iterator[str]:

@@ -21,7 +21,7 @@ from registry.contract import Appearance, Batch, Landmarks, MissingFieldError, n
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
-from registry.errors import ConfigError, as_run_error, format_error
+from registry.errors import ConfigError, as_run_error, format_error, prefix_errors
 from registry.evaluation.batch_loop import Metrics
 from registry.evaluation.evaluator import build_split_metrics
 from registry.field_checks import check_loss, drop_unscorable
@@ -260,12 +260,9 @@ def _try_optimizer(optimizer: torch.optim.Optimizer, cfg: Mapping[str, Any]) -> 
         for group in optimizer.param_groups:
             for parameter in group["params"]:
                 parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
-        try:
+        problem = f"optim_wrapper.optimizer: {node['type']} cannot take a step"
+        with prefix_errors(problem, Exception, describe=format_error):
             optimizer.step()
-        except Exception as error:
-            raise ConfigError(
-                f"optim_wrapper.optimizer: {node['type']} cannot take a step: {format_error(error)}"
-            ) from error
 
 
 def _build_module(cfg: Mapping[str, Any]) -> TrainModule:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from components.data.formats.text import read_text
-from registry.errors import ConfigError
+from registry.errors import prefix_errors
 from registry.io.atomic import write_json
 from registry.limits import MAX_ITERATIONS
 from registry.runtime.device import select_device
@@ -126,16 +126,14 @@ class Schedule:
         Raises:
             ConfigError: it is missing, or holds something else.
         """
-        try:
+        damage = OSError, ValueError, TypeError, KeyError, RecursionError
+        advice = f"It must be a {PLAN_FILE} that fit wrote."
+        with prefix_errors(f"cannot read the plan '{file}'", *damage, advice=advice):
             values = json.loads(read_text(file))
             values["stages"] = [Stage(**stage) for stage in values["stages"]]
             values["history"] = [StageScores(**each) for each in values.get("history", ())]
             schedule = cls(**values)
             schedule._check()
-        except (OSError, ValueError, TypeError, KeyError, RecursionError) as error:
-            raise ConfigError(
-                f"cannot read the plan '{file}': {error}. It must be a {PLAN_FILE} that fit wrote."
-            ) from error
         return schedule
 
     def _check(self) -> None:

@@ -23,7 +23,7 @@ from registry.composition.inferences import INFERRED_KEY, NOTES_KEY
 from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
 from registry.docstrings import get_docstring
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from registry.io import checkpoint, provenance
 from registry.io.run_record import read_run_record
 from registry.migrations.former_configs import config_of_model
@@ -161,12 +161,9 @@ def read_scores(file: Path) -> Scores:
     if not file.is_file():
         return (), datetime.now(UTC)
     modified = datetime.fromtimestamp(file.stat().st_mtime, UTC)
-    try:
+    advice = "Write it again with keypoint-zoo evaluate."
+    with prefix_errors(f"{file} is not valid JSON", ValueError, advice=advice):
         return json.loads(file.read_text("utf-8")), modified
-    except ValueError as error:
-        raise ConfigError(
-            f"{file} is not valid JSON: {error}. Write it again with keypoint-zoo evaluate."
-        ) from error
 
 
 def _get_metric_and_data(

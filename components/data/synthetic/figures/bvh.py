@@ -14,6 +14,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from components.data.formats.text import read_text
+from registry.errors import prefix_errors
 from registry.findings import Finding, warn
 from registry.type_aliases import Array
 
@@ -184,11 +185,9 @@ def _read_timing(lines: Iterator[tuple[int, str]]) -> tuple[int, float]:
 
 
 def _numbers(words: list[str], line_number: int) -> Array:
-    try:
+    with prefix_errors(f"line {line_number}", ValueError, raises=ValueError):
         # Exporters write the decimal comma of their locale.
         return np.array([float(word.replace(",", ".")) for word in words])
-    except ValueError as error:
-        raise ValueError(f"line {line_number}: {error}") from error
 
 
 def _place(joints: list[_Joint], values: Array) -> Array:

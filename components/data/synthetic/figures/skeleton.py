@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import takewhile
@@ -12,7 +11,7 @@ from typing import Any
 import numpy as np
 import yaml
 
-from registry.errors import ConfigError
+from registry.errors import ConfigError, prefix_errors
 from registry.type_aliases import Array
 
 SHIPPED = {
@@ -160,7 +159,7 @@ def _parse(content: Any) -> Skeleton:
     top = _entry(content, ("joints", "limbs"), ("keypoints", "layers", "conventions"))
     names, aliases, parents, rest, limits = list[str](), [], list[int](), [], []
     for name, value, is_mirrored in _with_right_side(top, "joints"):
-        with _located(f"joints.{name}"):
+        with prefix_errors(f"joints.{name}", ValueError, raises=ValueError):
             joint = _entry(value, ("at", "parent") if names else ("at",), ("limits", "aliases"))
             side = _other_side if is_mirrored else str
             parents.append(_index(names, side(joint["parent"])) if names else -1)
@@ -174,19 +173,19 @@ def _parse(content: Any) -> Skeleton:
             names.append(name)
     limbs = []
     for name, value, is_mirrored in _with_right_side(top, "limbs"):
-        with _located(f"limbs.{name}"):
+        with prefix_errors(f"limbs.{name}", ValueError, raises=ValueError):
             limbs.append(_parse_limb(name, value, is_mirrored, names, rest))
     layers = []
     for name, value, _ in _with_right_side({"layers": PLAIN_SKIN} | top, "layers"):
-        with _located(f"layers.{name}"):
+        with prefix_errors(f"layers.{name}", ValueError, raises=ValueError):
             layers.append(_parse_layer(name, value, limbs))
-    with _located("keypoints"):
+    with prefix_errors("keypoints", ValueError, raises=ValueError):
         keypoints = tuple(_index(names, n) for n in _names(top.get("keypoints", names), "it"))
         if not 1 < len(set(keypoints)) == len(keypoints):
             raise ValueError("name at least two joints, each once")
     conventions = []
     for name, value, _ in _with_right_side(top, "conventions") if "conventions" in top else ():
-        with _located(f"conventions.{name}"):
+        with prefix_errors(f"conventions.{name}", ValueError, raises=ValueError):
             conventions.append(_parse_convention(value, names))
     return Skeleton(
         tuple(names),
@@ -258,14 +257,6 @@ def _parse_layer(name: str, value: Any, limbs: list[Limb]) -> Layer:
         _numbers(layer.get("thickness", (0, 0)), "thickness", (2,)),
         float(_numbers(layer.get("patterned", 0), "patterned", (1,))[0]),
     )
-
-
-@contextmanager
-def _located(where: str) -> Iterator[None]:
-    try:
-        yield
-    except ValueError as error:
-        raise ValueError(f"{where}: {error}") from error
 
 
 def _with_right_side(top: Mapping[str, Any], key: str) -> Iterator[tuple[str, Any, bool]]:
