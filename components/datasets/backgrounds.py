@@ -14,7 +14,7 @@ from components.data.tracking.motion.background import median_image
 from components.data.wrapped_frames import read_extra, read_rgb
 from components.datasets.frames import Frames
 from registry.data.map_style import MapStyleDataset
-from registry.errors import ConfigError
+from registry.errors import prefix_errors
 from registry.protocols import ClipDataset, Encoder
 from registry.roles import DATASETS
 from registry.subjects import NO_MASK
@@ -46,8 +46,6 @@ class Backgrounds(MapStyleDataset):
         ConfigError: the frames show no subject.
     """
 
-    keypoint_names = edges = flip_pairs = ()
-
     def __init__(self, *, frame_dataset: ClipDataset, encoder: Encoder, max_gap: int = 20) -> None:
         if max_gap < 1:
             raise ValueError(f"datasets/backgrounds: max_gap={max_gap} must be 1 or more frames.")
@@ -58,9 +56,6 @@ class Backgrounds(MapStyleDataset):
 
     def __len__(self) -> int:
         return int(self._ends[-1])
-
-    def keypoints(self, index: int) -> None:
-        """Return None: the pairs are not annotated."""
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return frame `index` of all clips; `rng` draws its source, and another background.
@@ -145,14 +140,11 @@ class Backgrounds(MapStyleDataset):
         file = cache.folder / "backgrounds.safetensors"
         self._backgrounds = load_states(file, key)
         if self._backgrounds is None:
-            try:
+            advice = "Use clips with some background around the subject."
+            with prefix_errors("data.train", ValueError, advice=advice):
                 self._backgrounds = estimate_backgrounds(
                     self.frame_dataset, self.encoder, cache.say
                 )
-            except ValueError as error:
-                raise ConfigError(
-                    f"data.train: {error}. Use clips with some background around the subject."
-                ) from error
             save_states(file, self._backgrounds, key)
             self._show(cache)
 

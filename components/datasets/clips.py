@@ -28,8 +28,6 @@ class Clips(MapStyleDataset):
         ValueError: no clip is long enough, or the name of one has none or several of the classes.
     """
 
-    keypoint_names = edges = flip_pairs = ()
-
     def __init__(
         self, *, frame_dataset: ClipDataset, length: int, classes: Sequence[str] = ()
     ) -> None:
@@ -47,9 +45,6 @@ class Clips(MapStyleDataset):
 
     def __len__(self) -> int:
         return len(self.clips)
-
-    def keypoints(self, index: int) -> None:
-        """Return None: clips are not annotated."""
 
     def window_extra(self, index: int, start: int) -> dict[str, Any]:
         """Return a clip's ``label``, and the further entries of the item of its frame ``start``."""

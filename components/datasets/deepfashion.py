@@ -45,8 +45,6 @@ class DeepFashion(MapStyleDataset):
         is the view that shows the whole person
     """
 
-    keypoint_names = edges = flip_pairs = ()
-
     def __init__(
         self,
         *,
@@ -98,9 +96,6 @@ class DeepFashion(MapStyleDataset):
 
     def __len__(self) -> int:
         return len(self.files)
-
-    def keypoints(self, index: int) -> None:
-        """Return None: the benchmark annotates clothes, not people."""
 
     @replaces_damaged
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:

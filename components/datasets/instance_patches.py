@@ -67,9 +67,6 @@ class InstancePatches(MapStyleDataset):
         ValueError: the annotations are not in COCO's format, or have no box.
     """
 
-    keypoint_names: tuple[str, ...] = ()
-    edges: tuple[tuple[int, int], ...] = ()
-    flip_pairs: tuple[tuple[int, int], ...] = ()
     random_target = True
 
     def __init__(
@@ -112,9 +109,6 @@ class InstancePatches(MapStyleDataset):
 
     def __len__(self) -> int:
         return len(self._scenes)
-
-    def keypoints(self, index: int) -> None:
-        """Return None, since a frame has no single pose."""
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a random patch of a frame.

@@ -93,7 +93,7 @@ class Motions(MapStyleDataset):
             seen pose stays in those that follow, since a picture is cut at the detected joints.
     """
 
-    keypoint_names, edges, flip_pairs = JOINTS, (), ()
+    keypoint_names = JOINTS
     has_images = False
 
     def __init__(
@@ -134,9 +134,6 @@ class Motions(MapStyleDataset):
 
     def __len__(self) -> int:
         return self._windows
-
-    def keypoints(self, index: int) -> None:
-        """Return None: a window is no single pose."""
 
     def sample(self, index: int, rng: Rng) -> dict[str, Any]:
         """Return the states of a window, which ``rng`` chooses."""

@@ -61,7 +61,6 @@ class PointTracks(MapStyleDataset):
 
     pseudo_labelled = True
     random_target = False
-    edges = flip_pairs = ()
 
     def __init__(
         self,
@@ -102,9 +101,6 @@ class PointTracks(MapStyleDataset):
         """Return the clip of a keyframe, and its position among all frames of that clip."""
         clip, t = self._keyframes[index]
         return self.frame_dataset._locate_frame(self._clips[clip][1][t])
-
-    def keypoints(self, index: int) -> None:
-        """Return None, since the points are no annotations."""
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a keyframe as target and source, with its points once `prepare` has run.

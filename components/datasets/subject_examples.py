@@ -36,7 +36,6 @@ class SubjectExamples(MapStyleDataset):
     pseudo_labelled = True
     random_target = False
     keypoint_names = ("centroid",)
-    edges = flip_pairs = ()
     crop_scale = DEFAULT_CROP_SCALE
 
     def __init__(self, *, file: str, image_size: int, rotation: float = 15.0) -> None:
@@ -51,9 +50,6 @@ class SubjectExamples(MapStyleDataset):
 
     def __len__(self) -> int:
         return len(self.examples)
-
-    def keypoints(self, index: int) -> None:
-        """Return None, since the point is no annotation."""
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return the window around the subject, as ``datasets/subject_views`` does."""

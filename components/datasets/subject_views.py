@@ -141,9 +141,6 @@ class SubjectViews(MapStyleDataset):
         """The encoder that finds the points, if there is one; the run chooses its precision."""
         return getattr(self.frame_dataset, "_encoder", None)
 
-    def keypoints(self, index: int) -> None:
-        """Return None, since the points are no annotations."""
-
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return the stored crop.
 

@@ -10,6 +10,13 @@ MAX_SEED = 2**62
 class MapStyleDataset:
     """Gives ``dataset[index]`` to a class with ``__len__``, and ``sample`` or ``keypoints``."""
 
+    keypoint_names: tuple[str, ...] = ()
+    edges: tuple[tuple[int, ...], ...] = ()
+    flip_pairs: tuple[tuple[int, ...], ...] = ()
+
+    def keypoints(self, index: int) -> Any:
+        """Return an item's annotated pose (J, 2); None if it has none, or only pseudo-labels."""
+
     def __getitem__(self: Any, index: int) -> dict[str, Any]:
         """Return the item of ``sample``; for a dataset of poses, only its ``keypoints`` (J, 2).
 
