@@ -5,11 +5,11 @@ from typing import cast
 
 import torch
 from torch import Tensor, nn
-from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
 from components.layers.networks.factorized_unet import factorized_unet
 from components.ops.grid import at_least_float32
+from components.ops.image.rescale import interpolate
 from registry.conditions import only_with
 from registry.contract import Layers
 from registry.ports import Port, Ports
@@ -97,6 +97,4 @@ class MaskBlend(nn.Module):
             (B, K, H, W) -> (B, 1, H, W)
         """
         logits, _ = self.mask_net(drawn)
-        if logits.shape[-2:] != drawn.shape[-2:]:
-            logits = F.interpolate(logits, size=drawn.shape[-2:], mode="bilinear")
-        return at_least_float32(logits).sigmoid()
+        return at_least_float32(interpolate(logits, drawn.shape[-2:])).sigmoid()

@@ -14,6 +14,7 @@ from components.data.landmark_cache import fingerprint
 from components.layers.pretrained.backbone import fixed_input_size, load_backbone
 from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from components.ops.grid import at_least_float32
+from components.ops.image.rescale import interpolate
 from registry.contract import Encoding
 from registry.data.feature_cache import FeatureCache, FrozenLayer, active_feature_cache
 from registry.image_size import ImageSize, as_pair
@@ -107,11 +108,7 @@ class Pretrained(BackboneEncoder):
         )
         with torch.autocast(device, torch.bfloat16) if is_mixed else nullcontext():
             first, *others = self.backbone(image)
-        size = first.shape[-2:]
-        resized = (
-            maps if maps.shape[-2:] == size else F.interpolate(maps, size, mode="bilinear")
-            for maps in others
-        )
+        resized = (interpolate(maps, first.shape[-2:]) for maps in others)
         return torch.cat((first, *resized), dim=1)
 
     @torch.compiler.disable  # type: ignore[untyped-decorator]

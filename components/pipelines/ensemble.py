@@ -12,6 +12,7 @@ from components.ops.confidence import MIN_SCORE
 from components.ops.flips import flip_order
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import axis
+from components.ops.image.rescale import interpolate
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
@@ -173,13 +174,7 @@ class Ensemble(Detector):
                 views.append(mirrored.flip(-1)[:, order])
             members += [(self.feature_weight / len(views), maps) for maps in views]
         size = members[-1][1].shape[-2:]
-        return [
-            (
-                weight,
-                maps if maps.shape[-2:] == size else F.interpolate(maps, size, mode="bilinear"),
-            )
-            for weight, maps in members
-        ]
+        return [(weight, interpolate(maps, size)) for weight, maps in members]
 
     def decode(self, members: Members, guides: Tensor | None = None) -> Landmarks:
         """Return the landmarks, with calibrated scores, of the result of :meth:`members`."""

@@ -14,6 +14,7 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.ops.backend.tracing import is_traced
 from components.ops.confidence import MIN_SCORE
 from components.ops.flips import flip_order
+from components.ops.image.rescale import interpolate
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.rendering.select_limbs import select_limbs
 from components.wiring.connections import connect_detector
@@ -161,9 +162,7 @@ class Student(BasePipeline):
     def read_maps(self, maps: Tensor, subject_maps: Tensor, size: Sequence[int]) -> Outputs:
         """Return what the result of `compute_maps` says of images of this (height, width)."""
         cells, logit_maps = subject_maps.split((MASK_UPSAMPLING**2, NUM_IMAGE_LOGITS), dim=1)
-        mask_logits = F.pixel_shuffle(cells, MASK_UPSAMPLING)
-        if mask_logits.shape[-2:] != tuple(size):
-            mask_logits = F.interpolate(mask_logits, tuple(size), mode="bilinear")
+        mask_logits = interpolate(F.pixel_shuffle(cells, MASK_UPSAMPLING), size)
         # These judge what is masked, and not its surroundings.
         weights = cells.detach().sigmoid().mean(dim=1, keepdim=True) + MIN_POOLED_WEIGHT
         pooled = (weights * logit_maps).sum(dim=(2, 3)) / weights.sum(dim=(2, 3))

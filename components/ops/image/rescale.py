@@ -49,6 +49,11 @@ def enlarge(maps: Tensor, size: Sequence[int]) -> Tensor:
         return rows.T @ (maps @ columns)
 
 
+def interpolate(maps: Tensor, size: Sequence[int]) -> Tensor:
+    """Return maps (B, C, h, w) at a size (height, width), bilinearly; themselves if they fit."""
+    return maps if maps.shape[-2:] == tuple(size) else F.interpolate(maps, size, mode="bilinear")
+
+
 def resize(maps: Tensor, size: Sequence[int]) -> Tensor:
     """Return maps at a size (height, width): averaged if it is smaller, otherwise interpolated.
 

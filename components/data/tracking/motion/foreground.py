@@ -49,12 +49,12 @@ class Foreground(NamedTuple):
     shadows: list[Blob]
 
 
-def downscale(frame: Array) -> Array:
-    """Return a frame whose longer side is `ANALYSIS_SIZE`, or the frame itself if it is smaller."""
-    scale = ANALYSIS_SIZE / max(frame.shape[:2])
+def downscale(frame: Array, side: int = ANALYSIS_SIZE, method: int = cv2.INTER_AREA) -> Array:
+    """Return a frame whose longer side is `side`, or the frame itself if it is smaller."""
+    scale = side / max(frame.shape[:2])
     if scale >= 1:
         return frame
-    return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_AREA)
+    return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=method)
 
 
 def sample_frames(frames: Iterable[Array]) -> tuple[Array, int]:

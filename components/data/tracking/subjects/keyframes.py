@@ -125,10 +125,7 @@ def shrink(frame: Array) -> Array:
     """Return a frame at the working size, or itself if it is smaller."""
     while max(frame.shape[:2]) >= 2 * WORKING_SIZE:  # halving is much faster than other ratios
         frame = cv2.resize(frame, None, fx=0.5, fy=0.5, interpolation=cv2.INTER_AREA)
-    scale = WORKING_SIZE / max(frame.shape[:2])
-    if scale >= 1:
-        return frame
-    return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_LINEAR)
+    return downscale(frame, WORKING_SIZE, cv2.INTER_LINEAR)
 
 
 def _list_compared(footage: Footage, number: int) -> tuple[int, list[int]]:
