@@ -1,15 +1,20 @@
-"""The base of the decoders that draw an image, with an opacity if a compositor needs one."""
+"""The bases of the decoders that draw an image, and of those that warp a source."""
 
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
-from registry.contract import Appearance
-from registry.ports import get_ports
+from components.ops.warp import warp_at_own_size
+from registry.contract import Appearance, Motion
+from registry.ports import Port, Ports, get_ports
 from registry.testing.example_inputs import Example
 
 RGB = 3
+CODED_PARTS: Ports = (  # what a decoder reads that paints each part's map with its code
+    Port("drawn", channels="num_landmarks", stride=1, blank=0, layout="map"),
+    Port("appearance.codes", channels="appearance_channels"),
+)
 
 
 class ImageDecoder(nn.Module):
@@ -43,3 +48,22 @@ class ImageDecoder(nn.Module):
         if port := ports.get("appearance.image"):
             return drawn, Appearance(image=make.maps(width, port.stride or 1))
         return drawn, Appearance(codes=make.uniform(channels, width, low=-1))
+
+
+class WarpingDecoder(nn.Module):
+    """Encodes a source once, so that a subclass's ``decode`` can render it under many motions."""
+
+    def forward(self: Any, source: Tensor, motion: Motion) -> Tensor:
+        return self.decode(self.encode(source), motion)
+
+    def encode(self, source: Tensor) -> Any:
+        """Return what ``decode`` warps; by default, the source itself."""
+        return source
+
+    def deform(self, source: Tensor, motion: Motion) -> Tensor:
+        """Return an image or a map, warped by the motion's grid, but not inpainted.
+
+        Shapes:
+            (B, C, i, j), Motion -> (B, C, i, j)
+        """
+        return warp_at_own_size(source, motion.grid)

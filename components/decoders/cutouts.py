@@ -5,9 +5,10 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 from torch.nn import functional as F
 
+from components.decoders._base import WarpingDecoder
 from components.ops.grid import at_least_float32, plane
 from components.ops.image import windows
 from components.ops.image.foreground_mask import dilate
@@ -44,7 +45,7 @@ class Cutout(NamedTuple):
 
 
 @DECODERS.register_module("decoders/cutouts")
-class Cutouts(nn.Module):
+class Cutouts(WarpingDecoder):
     """Cut out each part, fill in what other parts hide of it, and stack the moved parts by depth.
 
     It has no weights, and draws at the size of the source, so the result is as sharp as that. A
@@ -70,9 +71,6 @@ class Cutouts(nn.Module):
     def __init__(self, *, margin: int = 1) -> None:
         super().__init__()
         self.margin = margin
-
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.decode(self.encode(source), motion)
 
     def encode(self, source: Tensor, parts: Parts | None = None) -> tuple[Tensor, list[Any]]:
         """Return the source, and for each of its pictures the cutouts; None for an absent part."""

@@ -6,6 +6,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import WarpingDecoder
 from components.layers.conv import Conv2d
 from components.layers.networks.avgpool_hourglass import Down, Residual, Up, make_norm
 from components.ops.grid import at_least_float32
@@ -17,7 +18,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/inpainting")
-class Inpainting(nn.Module):
+class Inpainting(WarpingDecoder):
     """An encoder-decoder with warped skip connections, blended with the warped source.
 
     Args:
@@ -55,9 +56,6 @@ class Inpainting(nn.Module):
         self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in zip(inputs, widths[-2::-1]))
         self.last = Conv2d(width, 3, 7, padding=3)
         self.align_corners = align_corners
-
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.decode(self.encode(source), motion)
 
     def encode(self, source: Tensor) -> list[Tensor]:
         """Return the tensors to warp: the source itself, and features from image size down.

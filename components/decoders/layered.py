@@ -3,8 +3,9 @@
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
+from components.decoders._base import WarpingDecoder
 from components.layers.networks.light_unet import LightUNet
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.rescale import enlarge, shrink
@@ -19,7 +20,7 @@ SHIFT_SCALE = 0.05  # of its corrections to the motion, in an image that is 2 wi
 
 
 @DECODERS.register_module("decoders/layered")
-class Layered(nn.Module):
+class Layered(WarpingDecoder):
     """Warp the source once per layer, and blend the layers from back to front over a fill.
 
     A small U-Net sees the warped layers at the motion's size. It corrects their motions and
@@ -79,9 +80,6 @@ class Layered(nn.Module):
         """Take the size of the motion, and draw an opacity if the compositor needs one."""
         return {"map_size": sizes.inputs["motion.grid"][2], "opacity": sizes.out_channels == 4}
 
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.decode(self.encode(source), motion)
-
     def encode(self, source: Tensor) -> list[Tensor]:
         """Return the source, and its reduction to the size of the maps."""
         return [source, shrink(source, self.map_size)]
@@ -124,14 +122,6 @@ class Layered(nn.Module):
         if self.out_channels == 3:
             return image
         return torch.cat((image, _opacity(subject, image)), dim=1)
-
-    def deform(self, source: Tensor, motion: Motion) -> Tensor:
-        """Return an image or a map, warped by the motion of what is seen, without a fill.
-
-        Shapes:
-            (B, C, i, j), Motion -> (B, C, i, j)
-        """
-        return warp_at_own_size(source, motion.grid)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         size = (self.map_size, self.map_size)

@@ -7,6 +7,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import WarpingDecoder
 from components.layers.conv import Conv2d
 from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, Residual, fit_hourglass
 from components.ops.grid import at_least_float32
@@ -17,7 +18,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/monkeynet")
-class MonkeyNet(nn.Module):
+class MonkeyNet(WarpingDecoder):
     """Encode the source; decode its warped features together with the landmarks' motion.
 
     Args:
@@ -59,9 +60,6 @@ class MonkeyNet(nn.Module):
         channels = self.unet.channels
         self.refine = nn.Sequential(*(Residual(channels) for _ in range(blocks)))
         self.last = Conv2d(channels, 3, 1)
-
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.decode(self.encode(source), motion)
 
     def encode(self, source: Tensor) -> list[Tensor]:
         """Return the features to warp, the source itself first.

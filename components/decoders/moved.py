@@ -1,8 +1,9 @@
 """A decoder that only warps the source, without inpainting."""
 
-from torch import Tensor, nn
+from torch import Tensor
 from torch.nn import functional as F
 
+from components.decoders._base import WarpingDecoder
 from components.ops.grid import at_least_float32, plane
 from components.ops.warp import warp
 from registry.contract import Motion
@@ -10,7 +11,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/moved")
-class Moved(nn.Module):
+class Moved(WarpingDecoder):
     """Sample the source where the motion points; it has no parameters.
 
     Shapes:
@@ -19,13 +20,6 @@ class Moved(nn.Module):
         that of the source
     Source: x2face sec 3; fabnet sec 3
     """
-
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.deform(source, motion)
-
-    def encode(self, source: Tensor) -> Tensor:
-        """Return the source itself."""
-        return source
 
     def decode(self, features: Tensor, motion: Motion) -> Tensor:
         """Return the warped source."""

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.decoders._base import ImageDecoder
+from components.decoders._base import CODED_PARTS, ImageDecoder
 from components.layers.conv import Conv2d
 from components.layers.networks.residual_hourglass import init_xavier_normal
 from components.ops.part_pooling import one_code_per_map, spread_parts
@@ -40,10 +40,7 @@ class MultiscaleParts(ImageDecoder):
         maps, shaped by the covariance; the official code always spreads it over circles
     """
 
-    reads: Ports = (
-        Port("drawn", channels="num_landmarks", stride=1, blank=0, layout="map"),
-        Port("appearance.codes", channels="appearance_channels"),
-    )
+    reads: Ports = CODED_PARTS
     fills: Ports = (Port("image", channels="out_channels", stride=1),)
 
     def __init__(

@@ -6,9 +6,11 @@ from typing import Any
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.decoders._base import WarpingDecoder
 from components.layers.conv import Conv2d
 from components.layers.networks.avgpool_hourglass import Down, Residual, Up
 from components.ops.grid import at_least_float32
+from components.ops.image.rescale import interpolate
 from components.ops.warp import warp
 from registry.contract import Motion, need
 from registry.ports import Sizes
@@ -16,7 +18,7 @@ from registry.roles import DECODERS
 
 
 @DECODERS.register_module("decoders/occlusion_aware")
-class OcclusionAware(nn.Module):
+class OcclusionAware(WarpingDecoder):
     """Downsample, warp the features and mask occlusions, apply residual blocks, upsample.
 
     Args:
@@ -68,9 +70,6 @@ class OcclusionAware(nn.Module):
             return {}
         return {"blend": False} | ({"skips": False} if sizes.arguments.get("skips") else {})
 
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.decode(self.encode(source), motion)
-
     def encode(self, source: Tensor) -> list[Tensor]:
         """Return the tensors to warp: features, and the image itself if ``blend``.
 
@@ -94,7 +93,7 @@ class OcclusionAware(nn.Module):
         """
         x = self.deform(features[0], motion)
         if motion.visibility is not None:
-            x = x * _resize(motion.visibility, x)
+            x = x * interpolate(motion.visibility, x.shape[-2:])
         x = self.blocks(x)
         if self._skips:
             x = self._blend_visible(features[0], x, motion)
@@ -108,7 +107,7 @@ class OcclusionAware(nn.Module):
     def _blend_visible(self, source: Tensor, inpainted: Tensor, motion: Motion) -> Tensor:
         """Return the warped ``source`` (B, C, i, j) where it is visible, else ``inpainted``."""
         visibility = need(motion, "visibility")
-        mask = _resize(visibility, inpainted)
+        mask = interpolate(visibility, inpainted.shape[-2:])
         return mask * self.deform(source, motion) + (1 - mask) * inpainted
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
@@ -118,13 +117,5 @@ class OcclusionAware(nn.Module):
             (B, C, i, j), Motion -> (B, C, i, j)
         Source: lee eq 4
         """
-        grid = _resize(motion.grid.permute(0, 3, 1, 2), source).permute(0, 2, 3, 1)
+        grid = interpolate(motion.grid.permute(0, 3, 1, 2), source.shape[-2:]).permute(0, 2, 3, 1)
         return warp(source, grid, align_corners=self.align_corners)
-
-
-def _resize(image: Tensor, like: Tensor) -> Tensor:
-    """Resize ``image`` to the size of ``like``."""
-    size = like.shape[-2:]
-    if image.shape[-2:] == size:
-        return image
-    return F.interpolate(image, size=size, mode="bilinear")

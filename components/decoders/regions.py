@@ -3,8 +3,9 @@
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
+from components.decoders._base import WarpingDecoder
 from components.layers.networks.light_unet import LightUNet
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.rescale import enlarge, shrink
@@ -32,7 +33,7 @@ OUTPUT_CHANNELS = {"shifts of both motions": 4, "mask, body's share, paint's sha
 
 
 @DECODERS.register_module("decoders/regions")
-class Regions(nn.Module):
+class Regions(WarpingDecoder):
     """Choose, for each pixel, between two warped copies of the source and a painted colour.
 
     A small U-Net sees the drawn landmarks and both copies. It corrects the motions, weighs the
@@ -77,13 +78,6 @@ class Regions(nn.Module):
     def derive_arguments(sizes: Sizes) -> dict[str, Any]:
         """Draw an opacity if the compositor needs one."""
         return {"opacity": sizes.out_channels == 4}
-
-    def forward(self, source: Tensor, motion: Motion) -> Tensor:
-        return self.decode(source, motion)
-
-    def encode(self, source: Tensor) -> Tensor:
-        """Return the source itself."""
-        return source
 
     def decode(self, features: Tensor, motion: Motion) -> Tensor:
         """Return the image, at the size of the source.
@@ -133,14 +127,6 @@ class Regions(nn.Module):
         if self.out_channels == 3:
             return torch.lerp(source.to(image), image, mask)
         return torch.cat((image, mask), dim=1)
-
-    def deform(self, source: Tensor, motion: Motion) -> Tensor:
-        """Return an image or a map, warped by the motion of the regions.
-
-        Shapes:
-            (B, C, i, j), Motion -> (B, C, i, j)
-        """
-        return warp_at_own_size(source, motion.grid)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         grids = 0.9 * make.uniform(2, 16, 16, 2, low=-1)

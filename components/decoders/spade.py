@@ -5,7 +5,7 @@ from itertools import pairwise
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.decoders._base import ImageDecoder
+from components.decoders._base import CODED_PARTS, ImageDecoder
 from components.layers.blocks import init_xavier, upsample2
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
@@ -38,10 +38,7 @@ class Spade(ImageDecoder):
         The appearance is spread only where the nearest-neighbour resize reads it; results are equal
     """
 
-    reads: Ports = (
-        Port("drawn", channels="num_landmarks", stride=1, blank=0, layout="map"),
-        Port("appearance.codes", channels="appearance_channels"),
-    )
+    reads: Ports = CODED_PARTS
     fills: Ports = (Port("image", channels="out_channels", stride=1),)
 
     def __init__(

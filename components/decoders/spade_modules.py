@@ -7,7 +7,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
-from components.decoders._base import ImageDecoder
+from components.decoders._base import CODED_PARTS, ImageDecoder
 from components.layers.blocks import init_xavier
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
@@ -40,10 +40,7 @@ class SpadeModules(ImageDecoder):
         upsampling. Every convolution is spectrally normalised, including SPADE's own
     """
 
-    reads: Ports = (
-        Port("drawn", channels="num_landmarks", stride=1, blank=0, layout="map"),
-        Port("appearance.codes", channels="appearance_channels"),
-    )
+    reads: Ports = CODED_PARTS
     fills: Ports = (Port("image", channels="out_channels", stride=1),)
 
     def __init__(
