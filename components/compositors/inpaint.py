@@ -1,6 +1,6 @@
 """Alpha-blend the foreground over the source, whose subject is filled in from around it."""
 
-from typing import Any, Literal
+from typing import Literal
 
 import torch
 from torch import Tensor, nn
@@ -12,7 +12,6 @@ from components.ops.image.rescale import shrink
 from registry.contract import Layers
 from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
-from registry.testing.example_inputs import Example
 
 MAX_FILL_SIZE = 128  # pixels; the fill is smooth, so more would only cost time
 
@@ -71,7 +70,3 @@ class Inpaint(nn.Module):
         background = torch.lerp(source, fill, hole).to(colours).expand_as(colours)
         image = torch.lerp(background, colours, mask)
         return image, Layers(foreground=colours, background=background, mask=mask)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        foreground = torch.cat((make.image(), make.uniform(1, make.height, make.width)), dim=1)
-        return foreground, make.maps(stride=2), make.image(), make.maps(stride=2)

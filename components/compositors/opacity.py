@@ -1,7 +1,5 @@
 """Alpha-blend the foreground over the source, from which the subject is removed by inpainting."""
 
-from typing import Any
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -10,7 +8,6 @@ from components.layers.networks.light_unet import LightUNet
 from registry.contract import Layers
 from registry.ports import Port, Ports
 from registry.roles import COMPOSITORS
-from registry.testing.example_inputs import Example
 
 
 @COMPOSITORS.register_module("compositors/opacity")
@@ -53,7 +50,3 @@ class Opacity(nn.Module):
         background = torch.lerp(source.to(foreground), inpainted, inpaint_mask)
         image = torch.lerp(background, colours, mask)
         return image, Layers(foreground=colours, background=background, mask=mask)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        foreground = torch.cat((make.image(), make.uniform(1, make.height, make.width)), dim=1)
-        return foreground, make.maps(stride=2), make.image(), make.maps(stride=2)

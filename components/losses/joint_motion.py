@@ -1,18 +1,15 @@
 """Distance of predicted joints from those true ones that are known."""
 
-from typing import Any
+from torch import Tensor
 
-from torch import Tensor, nn
-
-from components.ops.grid import at_least_float32
+from components.losses.scored_state import ScoredState
 from components.ops.regions import weighted_mean
-from registry.contract import Batch, Outputs, need
+from registry.contract import Batch, Outputs
 from registry.roles import LOSSES
-from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/joint_motion")
-class JointMotion(nn.Module):
+class JointMotion(ScoredState):
     """Absolute error of ``weighted`` states, weighted by the predicted and the true confidence.
 
     Args:
@@ -26,23 +23,11 @@ class JointMotion(nn.Module):
     Source: none
     """
 
-    reads = ("states", "true_states")
-
-    def __init__(self, *, steps: int = 20, pose: float = 2.0, weight: float = 1.0) -> None:
-        super().__init__()
-        self.steps, self.pose, self.weight = steps, pose, weight
+    _producer, _state_size = "pipelines/pose_forecast", 3
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        predicted, target = (
-            at_least_float32(need(outputs, name, "pipelines/pose_forecast")[:, -self.steps :])
-            for name in self.reads
-        )
+        predicted, target = self._last_steps(outputs)
         weights = predicted[..., 2:].detach() * target[..., 2:]
         offsets = predicted[..., :2] - target[..., :2]
         errors = offsets.abs() + self.pose * (offsets - weighted_mean(offsets, weights)).abs()
         return self.weight * (weights * errors).sum() / weights.sum().clamp_min(1e-3)
-
-    def example(self, make: Example) -> tuple[Any, ...]:
-        """Return inputs for ``registry.check``."""
-        states = [make.uniform(3, make.landmarks, 3) for _ in self.reads]
-        return Outputs(states=states[0], true_states=states[1]), make.batch()

@@ -31,17 +31,19 @@ class ScoredState(nn.Module):
     """
 
     reads = ("states", "true_states")
+    _producer, _state_size = "pipelines/forecast", 6
 
     def __init__(self, *, steps: int = 20, pose: float = 2.0, weight: float = 1.0) -> None:
         super().__init__()
         self.weight = weight
         self.steps, self.pose = steps, pose
 
+    def _last_steps(self, outputs: Outputs) -> list[Tensor]:
+        series = (need(outputs, name, self._producer) for name in self.reads)
+        return [at_least_float32(states[:, -self.steps :]) for states in series]
+
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        predicted, target = (
-            at_least_float32(need(outputs, name, "pipelines/forecast")[:, -self.steps :])
-            for name in self.reads
-        )
+        predicted, target = self._last_steps(outputs)
         # a subject that appears only after the context cannot be predicted
         is_expected = predicted[..., 5:].detach().amax(dim=(1, 2), keepdim=True) > 0.1
         weights = target[..., 5:].square() * is_expected
@@ -56,5 +58,5 @@ class ScoredState(nn.Module):
         return self.weight * sum(terms[1:], terms[0]) / (weights.sum() + 1e-3)
 
     def example(self, make: Example) -> tuple[Any, ...]:
-        states = [make.uniform(3, make.landmarks, 6) for _ in self.reads]
+        states = [make.uniform(3, make.landmarks, self._state_size) for _ in self.reads]
         return Outputs(states=states[0], true_states=states[1]), make.batch()

@@ -5,18 +5,17 @@ from typing import Any
 import numpy as np
 
 from components.baselines import FOREGROUND_THRESHOLD
-from components.metrics._base import item_names, to_numpy
+from components.metrics._base import ImageScore, item_names, to_numpy
 from components.ops.backend.transfer import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
-from registry.type_aliases import Array
 
 PAIR_FIELDS = ("source", "target")
 
 
 @METRICS.register_module("metrics/moving_region")
-class MovingRegion:
+class MovingRegion(ImageScore):
     """Absolute error of renders where source and target differ, in percent of copying the source.
 
     A static background is easy to reconstruct and would hide the error on the foreground. Only
@@ -29,12 +28,6 @@ class MovingRegion:
     """
 
     reads = ("render",)
-    baseline = "copy_source"
-    _tallies = ("errors", "names")
-
-    def __init__(self) -> None:
-        self.errors: list[Array] = []
-        self.names: list[str] = []
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: render; source, target, name."""
@@ -45,16 +38,12 @@ class MovingRegion:
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))
             for image in (render, source)
         ]
-        self.errors.append(np.stack([to_numpy(error) for error in errors], axis=1))
+        self.scores.append(np.stack([to_numpy(error) for error in errors], axis=1))
         self.names += item_names(batch, len(render))
-
-    def guess(self, batch: Batch) -> Outputs | None:
-        """Copy the source."""
-        return None if batch.source is None else Outputs(render=batch.source)
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
-        render_error, copy_error = np.concatenate(self.errors).T
+        render_error, copy_error = np.concatenate(self.scores).T
         has_motion = copy_error > 0
         if not has_motion.any():
             raise ValueError(

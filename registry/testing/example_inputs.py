@@ -260,6 +260,9 @@ class Example:
         return self.drawn(), Appearance(image=image, codes=codes)
 
     def compositors(self) -> tuple[Any, ...]:
+        if self.part.in_channels == 4:  # the foreground has an opacity
+            foreground = torch.cat((self.image(), self.uniform(1, self.height, self.width)), dim=1)
+            return foreground, self.maps(stride=2), self.image(), self.maps(stride=2)
         return self.image(), self.drawn(), self.image(), self.drawn()
 
     def motions(self) -> tuple[Any, ...]:
