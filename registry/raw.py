@@ -72,3 +72,8 @@ class About:
     layout: str
     size: str = ""
     counts: dict[str, tuple[int, int]] | None = None
+
+    def not_found(self, problem: str, folder: str = "") -> FileNotFoundError:
+        """Return the error for missing files: where to get the set, and which folder to give."""
+        advice = f", and give the folder {folder}" if folder else ""
+        return FileNotFoundError(f"{problem}. Get the set from {self.origin}{advice}.")

@@ -58,10 +58,7 @@ class CatHead:
             path.stem: path for path in sorted(Path(raw).rglob("*.cat"), key=natural_sort_key)
         }
         if not label_files:
-            raise FileNotFoundError(
-                f"readers/cat_head: no .cat file in '{raw}' or below. Get the images from "
-                f"{self.about.origin}."
-            )
+            raise self.about.not_found(f"readers/cat_head: no .cat file in '{raw}' or below")
         listed = {
             split: [Path(line).name for line in path.read_text(encoding="utf-8").split()]
             for split, name in SPLIT_LISTS.items()

@@ -79,10 +79,7 @@ class CUB:
     def _rows(self, name: str) -> Iterator[tuple[int, str, str]]:
         """Yield the number of each line of a list, the photograph's id, and the rest."""
         if not (self.raw / name).is_file():
-            raise FileNotFoundError(
-                f"readers/cub: no '{self.raw / name}'. Get the set from {self.about.origin}, and "
-                "give the folder CUB_200_2011."
-            )
+            raise self.about.not_found(f"readers/cub: no '{self.raw / name}'", "CUB_200_2011")
         for number, line in enumerate(read_text(self.raw / name).splitlines(), 1):
             if fields := line.split(maxsplit=1):
                 yield number, fields[0], "".join(fields[1:]).strip()

@@ -75,9 +75,8 @@ class IBug300W:
             if Path(raw, part).is_dir()
         }
         if not any(self.parts.values()):
-            raise FileNotFoundError(
-                f"readers/ibug_300w: no .pts file in '{raw}/afw' or the other folders of 300-W. "
-                f"Get them from {self.about.origin}."
+            raise self.about.not_found(
+                f"readers/ibug_300w: no .pts file in '{raw}/afw' or the other folders of 300-W"
             )
 
     def clips(self) -> Iterator[RawClip]:

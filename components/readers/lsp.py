@@ -60,10 +60,7 @@ class LSP:
     def __init__(self, *, raw: str) -> None:
         self.raw = Path(raw)
         if not (file := self.raw / "joints.mat").is_file():
-            raise FileNotFoundError(
-                f"readers/lsp: no '{file}'. Get the set from {self.about.origin}, and give the "
-                "folder that holds this file."
-            )
+            raise self.about.not_found(f"readers/lsp: no '{file}'", "that holds this file")
         self._joints = _read_joints(file, len(self.keypoint_names))
         self.notes: list[str] = []
         if len(self._joints) != NUM_TRAIN + NUM_TEST:

@@ -64,9 +64,8 @@ class MPI3DHP:
         self.training = sorted(Path(raw).rglob("annot.mat"), key=natural_sort_key)
         self.testing = sorted(Path(raw).rglob("annot_data.mat"), key=natural_sort_key)
         if not self.training and not self.testing:
-            raise FileNotFoundError(
-                f"readers/mpi_3dhp: no S1/Seq1/annot.mat in '{raw}' or below. Get the data from "
-                f"{self.about.origin}."
+            raise self.about.not_found(
+                f"readers/mpi_3dhp: no S1/Seq1/annot.mat in '{raw}' or below"
             )
 
     def clips(self) -> Iterator[RawClip]:

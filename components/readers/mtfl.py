@@ -63,10 +63,7 @@ class MTFL:
         self.raw = Path(raw)
         training, testing = self.raw / "training.txt", self.raw / "testing.txt"
         if not testing.is_file():
-            raise FileNotFoundError(
-                f"readers/mtfl: no '{testing}'. Get MTFL from {self.about.origin}, and give the "
-                "folder that holds this list."
-            )
+            raise self.about.not_found(f"readers/mtfl: no '{testing}'", "that holds this list")
         aflw = _read_list(testing)
         self.splits = {"aflw_fit": aflw[:NUM_AFLW_FIT], "aflw_test": aflw[NUM_AFLW_FIT:]}
         self.notes: list[str] = []

@@ -39,9 +39,8 @@ class VoxCeleb2:
     def __init__(self, *, raw: str, stride: int = 25) -> None:
         self.raw, self.stride = Path(raw), stride
         if not any((self.raw / part / "mp4").is_dir() for part in SPLITS):
-            raise FileNotFoundError(
-                f"readers/voxceleb2: neither '{raw}/dev/mp4' nor '{raw}/test/mp4' exists. Get the "
-                f"videos from {self.about.origin}."
+            raise self.about.not_found(
+                f"readers/voxceleb2: neither '{raw}/dev/mp4' nor '{raw}/test/mp4' exists"
             )
 
     def clips(self) -> Iterator[RawClip]:

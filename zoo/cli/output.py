@@ -47,6 +47,9 @@ SHARED_ARGUMENTS: dict[str, dict[str, Any]] = {
         "default in frame 0; or the subject's number, its class such as dog, or all; repeat it for "
         "further frames or subjects",
     },
+    "--batch-size": {"type": int, "metavar": "N", "help": "frames per forward pass"},
+    "--port": {"type": int, "default": 0, "help": "port of the page; default: a free one"},
+    "--no-browser": {"action": "store_true", "help": "only print the address of the page"},
     "--launcher": {
         "choices": ("none", "pytorch", "slurm", "mpi"),
         "default": "none",

@@ -50,9 +50,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="scale the motion if the image's landmarks spread wider than the video's",
     )
-    parser.add_argument(
-        "--batch-size", type=int, default=8, metavar="N", help="frames per forward pass"
-    )
+    add_shared(parser, "--batch-size", default=8)
     add_shared(parser, "--crop", "--finder", "--subject", "--box")
     driving_box: dict[str, Any] = {"help": "follow the face in this part of the video"}
     parser.add_argument("--driving-box", **SHARED_ARGUMENTS["--box"] | driving_box)

@@ -89,11 +89,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--regions", metavar="FILE", help="draw regions on a recording, and save them to this file"
     )
-    parser.add_argument("--port", type=int, default=0, help="port of the page; default: a free one")
-    parser.add_argument(
-        "--no-browser", action="store_true", help="only print the address of the page"
-    )
-    add_shared(parser, "--device")
+    add_shared(parser, "--port", "--no-browser", "--device")
 
 
 def run(

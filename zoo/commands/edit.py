@@ -39,9 +39,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="landmark K, a number or a name, to the right by X and down by Y pixels",
     )
     parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
-    parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
-    parser.add_argument("--no-browser", action="store_true", help="only print its address")
-    add_shared(parser, "--box", "--crop", "--subject")
+    add_shared(parser, "--port", "--no-browser", "--box", "--crop", "--subject")
     # Only a picture can be transparent, so it has more layers than a video.
     layers = (*SHARED_ARGUMENTS["--layer"]["choices"], "subject", "all")
     text = "what to write, of a model with layers: %(choices)s; default: render"

@@ -125,9 +125,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="compute in bfloat16, on devices that support it natively",
     )
-    parser.add_argument(
-        "--batch-size", type=int, default=16, metavar="N", help="frames per forward pass"
-    )
+    add_shared(parser, "--batch-size", default=16)
     add_shared(parser, "--launcher", "--device", "--precision")
 
 
