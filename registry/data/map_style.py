@@ -1,5 +1,6 @@
 """The base of the built-in datasets, by which they go into a plain ``DataLoader``."""
 
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -10,9 +11,9 @@ MAX_SEED = 2**62
 class MapStyleDataset:
     """Gives ``dataset[index]`` to a class with ``__len__``, and ``sample`` or ``keypoints``."""
 
-    keypoint_names: tuple[str, ...] = ()
-    edges: tuple[tuple[int, ...], ...] = ()
-    flip_pairs: tuple[tuple[int, ...], ...] = ()
+    keypoint_names: Sequence[str] = ()
+    edges: Sequence[tuple[Any, ...]] = ()
+    flip_pairs: Sequence[tuple[Any, ...]] = ()
 
     def keypoints(self, index: int) -> Any:
         """Return an item's annotated pose (J, 2); None if it has none, or only pseudo-labels."""

@@ -51,7 +51,7 @@ def describe_unpaired(names: Sequence[str], *, mirror: bool, facing_camera: bool
     ]
 
 
-def mirror_poses(poses: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:
+def mirror_poses(poses: Array, flip_pairs: Sequence[tuple[int, ...]]) -> Array:
     """Return the mirror images of poses (N, K, 2) in normalized coordinates."""
     return poses[:, flip_order(poses.shape[1], flip_pairs)] * np.array((-1, 1), np.float32)
 
