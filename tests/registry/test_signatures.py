@@ -25,4 +25,4 @@ def test_an_annotation_is_read_as_it_was_written():
 def test_the_arguments_of_such_a_part_are_still_checked_by_name():
     check_arguments(Scale, {"factor": 2}, "model")
     with pytest.raises(ConfigError, match="Did you mean 'factor'"):
-        check_arguments(Scale, {"faktor": 2}, "model")
+        check_arguments(Scale, {"factr": 2}, "model")
