@@ -17,6 +17,10 @@ os.environ.setdefault("OMP_NUM_THREADS", "1")
 os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")  # some tests import onnxruntime themselves
 # The library movement uses numba, whose OpenMP would raise torch's threads and stop forked tests.
 os.environ |= {"NUMBA_NUM_THREADS": "1", "NUMBA_THREADING_LAYER": "workqueue"}
+# With a timeout of more than 24 days, httpcore2 2.19 overflows for a host of one address, such as
+# the Hub on loopback. The Hub's client reads this variable once, when it is imported.
+if timeout := os.environ.get("HF_HUB_ETAG_TIMEOUT"):
+    os.environ["HF_HUB_ETAG_TIMEOUT"] = str(min(int(timeout), 24 * 60 * 60))
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 import cv2
