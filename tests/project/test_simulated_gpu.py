@@ -432,6 +432,7 @@ def with_stand_in_teachers(patch, *args):
     command(patch, *args)
 
 
+@pytest.mark.exhaustive  # the slow tier has this on the CPU, and a student's prediction on a GPU
 def test_a_finder_teaches_a_student_which_distill_adapts(gpus, tmp_path):
     students.save_clip(tmp_path / "clip.mp4", students.draw(lambda t: (30 + t, 60), 30, pan=2))
     config = tmp_path / "round.json"
