@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import cv2
 import numpy as np
 
-from components.data.media.resize import overlap_slices
+from components.data.media.resize import Crop, overlap_slices
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import enlarge
 from components.visualization.text import draw_text, text_width
@@ -18,6 +18,7 @@ if TYPE_CHECKING:  # preparing data needs no torch
     from torch import Tensor
 
 UNSURE_SCORE = 0.3  # a point with a lower score is drawn as unsure
+PART_OPACITY = 0.75  # at the peak of a part's map
 RING_MARGIN = 24  # sixteenths of a pixel by which a ring is wider than a dot, so that it is hollow
 
 
@@ -82,6 +83,26 @@ def draw_landmarks(
         thickness = cv2.FILLED if is_sure[index] else 1
         cv2.circle(image, centres[index], extent, palette[index], thickness, cv2.LINE_AA, 4)
     return image
+
+
+def draw_parts(image: np.ndarray, maps: Tensor, window: Crop) -> np.ndarray:
+    """Return a dimmed image with a map of each landmark over it, in that landmark's colour.
+
+    Args:
+        image: (H, W, 3) uint8 RGB.
+        maps: (K, h, w); each is scaled to a peak of 1, and the strongest gives a pixel's colour.
+        window: (left, top, width, height) in pixels, which they cover; it may exceed the image.
+    """
+    weights = maps.detach().float().clamp(min=0).cpu().numpy()
+    weights = weights / weights.max(axis=(1, 2), keepdims=True).clip(1e-12)
+    shares = weights**4 / (weights**4).sum(axis=0).clip(1e-12)
+    opacity = PART_OPACITY * weights.max(axis=0)[..., None]
+    colours = opacity * np.einsum("khw,kc->hwc", shares, make_palette(len(maps)))
+    layer = cv2.resize(np.dstack((colours, opacity)), window[2:], interpolation=cv2.INTER_CUBIC)
+    outer, inner = overlap_slices(window, image)
+    result = np.repeat(0.7 * image.mean(axis=2, keepdims=True), 3, axis=2)
+    result[outer] = layer[inner][..., :3] + (1 - layer[inner][..., 3:]) * result[outer]
+    return np.asarray(result.round().clip(0, 255), np.uint8)
 
 
 def _to_fixed_point(pixels: np.ndarray) -> tuple[np.ndarray, np.ndarray]:

@@ -9,6 +9,7 @@ video's timing; an .mp4 also keeps its sound.
 
 factorized-people instead finds a person in both, who may begin in any pose, and
 draws at the image's size. --box and --driving-box choose among several people.
+A model of faces or cats finds a head in both, and moves only that.
 
 flow-portraits animates a face and needs no training. It chooses its reference
 frame itself, and --box and --driving-box choose among several faces. It and

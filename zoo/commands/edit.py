@@ -5,9 +5,12 @@ by pixels of one image and write the result:
 
   keypoint-zoo edit factorized-puppets me.png --move 3:10,-4 --out moved.png
 
---layer all shows the image, its landmarks, mask, foreground, background and
-render side by side. factorized-people and the configs named *_warp, *_subject
-or *_clip render at the image's size; only they take --box.
+The start of several names moves them together: --move lower_lip:0,12.
+
+--layer all shows the image, its landmarks, part maps, mask, foreground,
+background and render side by side. factorized-people, the models that find a
+head, and the configs named *_warp, *_subject or *_clip render at the image's
+size; only they take --box, which chooses among several heads.
 """
 
 import argparse

@@ -3,7 +3,8 @@
 The result shows the frames that the model has seen, in a grey border, then
 those that it predicts, in a red one. forecast-people, and models of the configs
 named *_warp or *_subject, move the last frame's own pixels, and render at its
-size; only they take --box.
+size. So does fomm-faces-flow, which finds a face and needs only one picture.
+Only they take --box.
 """
 
 import argparse
@@ -15,7 +16,7 @@ from zoo.cli.output import CommandResult, add_shared, notice
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     add_shared(parser, "ref")
-    parser.add_argument("clip", metavar="CLIP", help="video, GIF or folder of images")
+    parser.add_argument("clip", metavar="CLIP", help="video, GIF, folder of images or one image")
     parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
     parser.add_argument(

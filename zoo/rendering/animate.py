@@ -1,6 +1,7 @@
 """Motion transfer: animate a source image with the motion of a driving video."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import batched, islice
@@ -16,12 +17,14 @@ from components.data.media.displayed import read_displayed
 from components.data.media.recording import Recording
 from components.data.media.resize import Crop, fit_image
 from components.ops.confidence import MIN_SCORE
+from components.pipelines.heads import Heads
 from components.pipelines.portrait import Portrait
 from components.rendering.animation import as_renders, start_animation
+from components.rendering.heads import crops
 from components.rendering.methods import finds_subject
 from components.rendering.portrait.poses import LIMITED, LOST
 from components.rendering.relative_motion import pose_distance
-from registry.contract import Outputs
+from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.findings import Finding
 from registry.io.folders import CLIP, check_output
@@ -35,7 +38,7 @@ from zoo.inference.crops.cropping import Cropping
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.suitability import warn_if_unusual
-from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer
+from zoo.rendering.canvas import CUTOUT, Canvas, Drawing, check_layer, to_crop
 from zoo.rendering.clip_files import iter_same_size, open_clip, write_alike
 from zoo.rendering.display_aspect import Image, resize, scale_to_height
 from zoo.rendering.faces import DEFAULT_FACE_MODEL, FacePair, expects_face_crops
@@ -116,7 +119,7 @@ def animate(
             model of VoxCeleb, crop both to their faces instead. None crops for a model that has
             learned from crops, unless both inputs are such crops.
         box: (left, top, width, height) in pixels: the part of the image to animate. Where faces
-            are looked for, it only chooses the face.
+            or heads are looked for, it only chooses one.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
         reference_frame: the index of the driving frame that has the source's pose. By default it is
             0, but a portrait takes another if that is clearly more like it.
@@ -148,6 +151,7 @@ def animate(
         )
     is_relative = best_frame or not absolute
     is_portrait = isinstance(model, Portrait) and is_relative
+    is_heads = isinstance(model, Heads)
     is_face_model = expects_face_crops(model) and renders.working_size is None
     if crop is False and (finder is not None or subject is not None):
         raise ValueError("--finder and --subject choose what to crop. Leave out --no-crop.")
@@ -162,17 +166,17 @@ def animate(
         crops_picture &= whole.needs_crops(Recording.of_images([picture]))
         crops_only_picture = crops_picture and not crop
     if finds_subject(model):
-        if best_frame:
+        if best_frame and not is_heads:
             raise ConfigError(f"{ref} copies each pose, and needs no --best-frame. Leave it out.")
         crop = False  # unless a finder is asked for, it follows the subject itself
     if finder is not None or subject is not None:
-        if is_portrait or is_face_model or face_model is not None:
+        if is_portrait or is_heads or is_face_model or face_model is not None:
             raise ConfigError(
                 "--finder and --subject do not look for faces. Choose a face with --driving-box."
             )
         crop = True
     crops_faces = not is_portrait and (face_model is not None or (crop and is_face_model))
-    if is_portrait and face_model is not None:
+    if (is_portrait or is_heads) and face_model is not None:
         raise ConfigError(f"{ref} has its own face finder. Leave out --face-model.")
     chooses_person = finds_subject(model) and not crop
     if driving_box is not None and not (is_portrait or crops_faces or chooses_person):
@@ -185,6 +189,7 @@ def animate(
         drawing.require_own_size("--layer")
     check_layer(layer, renders.layer_names)
     if chooses_person:
+        driving_box = driving_box and to_crop(driving_box, "--driving-box")
         whole = Drawing(model, ref, driving_box)
     if is_relative:
         _check_length(video, reference_frame or 0, is_portrait)
@@ -210,8 +215,11 @@ def animate(
         inputs = _Inputs(canvas, partial(_iter_seen, whole, video, windows, own_size), windows)
     first_frame, first_seen = next(inputs.iter_pairs())
     if finds_subject(model):
-        model.find_subject(drawing.to_tensor([inputs.canvas.region]), f"'{source}'")
-        _check_has_subject(model, whole, inputs, driving)
+        pose = drawing.find_subject(inputs.canvas.region, f"'{source}'")
+        _check_has_subject(whole, inputs, driving)
+        if is_heads:  # so that the picture is not searched again
+            renders.driver = partial(model.driver, source_pose=pose, box=driving_box)
+            renders.renderer = partial(model.renderer, source_pose=pose)  # type: ignore[method-assign]
     elif crop or crops_faces or crops_only_picture:
         warn_if_unusual(model, [inputs.canvas.region], str(source))
         warn_if_unusual(model, [first_seen], str(driving))
@@ -232,8 +240,11 @@ def animate(
     elif best_frame:
         seen = (each for _, each in inputs.iter_pairs())
         compared = track_progress(seen, video.expected_length, "comparing poses")
-        source_image = fit_image(inputs.canvas.region, model.preprocess.image_size)[0]
-        start, initial = nearest_frame(model, source_image, compared, batch_size)
+        if is_heads:
+            start, initial = _find_nearest_head(whole, pose, compared)
+        else:
+            source_image = fit_image(inputs.canvas.region, model.preprocess.image_size)[0]
+            start, initial = nearest_frame(model, source_image, compared, batch_size)
     else:
         initial = None if start is None else next(islice(inputs.iter_pairs(), start, None))[1]
 
@@ -260,12 +271,12 @@ def _load_fast(ref: str | Path) -> tuple[Model, str]:
     return plan.model, plan.precision
 
 
-def _check_has_subject(model: Model, drawing: Drawing, inputs: _Inputs, path: Path) -> None:
+def _check_has_subject(drawing: Drawing, inputs: _Inputs, path: Path) -> None:
     """Raise ValueError unless the model finds its subject in some frame of the driving video."""
     errors = []
     for _, seen in islice(inputs.iter_pairs(), None, None, SEARCH_STEP):
         try:
-            model.find_subject(drawing.to_tensor([seen]), f"'{path}'")
+            drawing.find_subject(seen, f"'{path}'")
         except ValueError as error:
             errors = [error]
         else:
@@ -394,6 +405,20 @@ def nearest_frame(
     if best is None:
         raise ValueError("the driving video has no frames. Give another one.")
     return best[1:]
+
+
+def _find_nearest_head(
+    drawing: Drawing, pose: Landmarks, frames: Iterable[Image]
+) -> tuple[int, Image]:
+    """Do what `nearest_frame` does, in whole frames of which at least one shows a head."""
+
+    def measure(numbered: tuple[int, Image]) -> float:
+        with suppress(ValueError):
+            found = drawing.find_subject(numbered[1], "the frame")
+            return float(pose_distance(crops.to_crop(found), crops.to_crop(pose)))
+        return np.inf
+
+    return min(enumerate(frames), key=measure)
 
 
 def iter_outputs(

@@ -20,9 +20,11 @@ from components.data.media.recording import Recording
 from components.data.media.resize import Crop, check_crop, fit_image, overlap_slices
 from components.data.media.transparency import Colour
 from components.data.tracking.motion.windows import window_around
+from components.pipelines.head_forecast import HeadForecast
+from components.pipelines.heads import Heads
 from components.rendering.methods import finds_subject
 from components.visualization.images import BORDER_WIDTH, to_uint8
-from registry.contract import Layers, Outputs, has_field, need
+from registry.contract import Landmarks, Layers, Outputs, has_field, need
 from registry.errors import ConfigError
 from registry.framing import WHITE
 from registry.signatures import find_method
@@ -43,7 +45,8 @@ class Drawing:
     Args:
         model: from ``zoo.load``, with a ``preprocess``.
         ref: its name, for messages.
-        box: (left, top, width, height) in pixels: the part of each picture to work on.
+        box: (left, top, width, height) in pixels: the part of each picture to work on. For a model
+            of heads, it only chooses the head.
 
     Raises:
         ConfigError, ValueError: the model takes no box, or the box is malformed.
@@ -53,7 +56,10 @@ class Drawing:
         self._model, self._ref = model, ref
         self._any_size = getattr(model, "working_size", None) is not None
         self.preprocess: Preprocess = model.preprocess
-        if box is not None:
+        self._choice: dict[str, Crop] = {}
+        if box is not None and isinstance(model, Heads):
+            self._choice = {"box": to_crop(box, "--box")}
+        elif box is not None:
             if not has_learned_crops(model):  # whose box takes the place of the finder's
                 self.require_own_size("--box")
             self.preprocess = replace(self.preprocess, crop=to_crop(box, "--box"), frame_size=None)
@@ -79,6 +85,11 @@ class Drawing:
         if self._any_size:
             return Canvas(picture, preprocess.window(size), preprocess.border)
         return SquareCanvas(*preprocess.fitted(picture))
+
+    def find_subject(self, region: Image, where: str) -> Landmarks:
+        """Return the pose that a model finds by itself; without one, ValueError names ``where``."""
+        pose: Landmarks = self._model.find_subject(self.to_tensor([region]), where, **self._choice)
+        return pose
 
     def needs_crops(self, clip: Recording) -> bool:
         """Return whether the model has learned from crops, and the frames of a clip are none."""
@@ -114,11 +125,13 @@ class Drawing:
         return batch.permute(0, 3, 1, 2).to(parameter.dtype, copy=True).div_(255)
 
     def forecast(
-        self, context: Sequence[Image], canvas: Canvas, steps: int, **options: Any
+        self, context: Sequence[Image], canvas: Canvas, steps: int, where: str, **options: Any
     ) -> Iterable[Tensor]:
         """Return the renders (3, h, w) that follow some frames, the last of which is the canvas."""
         iterate = find_method(self._model, "iter_forecast")
-        if iterate and getattr(self._model, "context_background", False):
+        if finds_head := isinstance(self._model, HeadForecast):
+            options |= {"where": where, **self._choice}
+        if finds_head or (iterate and getattr(self._model, "context_background", False)):
             size = canvas.region_size  # the images of a folder may differ
             seen = [resize(self.canvas(frame).region, size) for frame in context]
         else:

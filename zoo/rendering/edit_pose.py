@@ -1,5 +1,6 @@
 """Reconstruct images with moved landmarks."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -36,7 +37,8 @@ class Editor:
         ref: as for ``zoo.load``.
         inputs: images, folders of images and videos; only the first `MAX_EDITED_FRAMES` frames.
         box: (left, top, width, height) in pixels: the part of each frame to work on, for a model
-            with a ``working_size``. Such a model renders frames at their own size.
+            with a ``working_size``. Such a model renders frames at their own size. For a model of
+            heads, the box only chooses the head.
         crop: instead of a box, find the subject of each input as ``prepare video`` does. In a
             video, other frames then show the background behind it. None crops for a model that has
             learned from crops, unless the input is one already.
@@ -109,13 +111,12 @@ class Editor:
 
     @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
-        image = self._drawing.to_tensor([self.canvas(number).region])
+        region = self.canvas(number).region
         if not self._finds_subject:
-            return find_poses(self._renders, image)
+            return find_poses(self._renders, self._drawing.to_tensor([region]))
         path, position = self.origins[number]
         where = f"frame {position} of '{path}'" if position else f"'{path}'"
-        pose: Landmarks = self.model.find_subject(image, where)
-        return pose
+        return self._drawing.find_subject(region, where)
 
     @torch.no_grad()
     def make_renderer(
@@ -160,7 +161,8 @@ class Editor:
             xy: (K, 2), new positions of its landmarks in [-1, 1]; None leaves them where they are.
             appearance: index of the frame that gives the appearance; None for the same frame.
             layer: ``render``, or one of ``self.layers``. ``subject`` is the foreground in RGBA.
-                ``all`` is a row with titles: the frame, the landmarks, each layer and the render.
+                ``all`` is a row with titles: the frame, the landmarks, any part maps, each layer
+                and the render. Of a head, it is a close-up.
 
         Raises:
             ValueError: ``xy`` has the wrong shape, or the model has no such layer.
@@ -211,11 +213,12 @@ def write_edit(
         editor: one that has opened the image, after ``out`` was claimed.
         image: the file of that image.
         moves: a landmark's index or name -> (x, y) by which it moves, in pixels of the image.
+            The start of several names moves them all, as ``left_ear`` does ``left_ear_1``.
         out: the PNG file; it has the size of the image if the model has a ``working_size``, and
             else the model's resolution and the aspect ratio of what it sees of the image.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
             Its ``subject`` is transparent outside the mask. ``all`` shows the image, its landmarks,
-            the layers and the render side by side.
+            any part maps, the layers and the render side by side.
 
     Returns:
         The new landmarks in pixels of the image, (K, 2), also those that lie beyond it.
@@ -227,17 +230,26 @@ def write_edit(
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     names = list(editor.model.keypoints["names"])
     for landmark, offset in moves.items():
-        if isinstance(landmark, str) and landmark not in names:
-            raise ValueError(
-                f"--move: no landmark is called '{landmark}'. Give one of {', '.join(names)}."
-            )
-        index = names.index(landmark) if isinstance(landmark, str) else landmark
-        if not 0 <= index < len(pixels):
-            raise ValueError(f"--move: landmarks are 0 to {len(pixels) - 1}, not {landmark}.")
-        if not editor.find_shown(0)[index]:
-            raise ValueError(f"--move: '{image}' does not show {names[index]}. Move another one.")
-        pixels[index] += offset
+        indices = _select_landmarks(landmark, names)
+        if not (shown := [index for index in indices if editor.find_shown(0)[index]]):
+            name = landmark if isinstance(landmark, str) else names[landmark]
+            raise ValueError(f"--move: '{image}' does not show {name}. Move another one.")
+        pixels[shown] += offset
     drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
     write_png(Path(out), drawn, synthetic=True)
     landmarks: list[list[float]] = pixels.tolist()
     return landmarks
+
+
+def _select_landmarks(landmark: int | str, names: Sequence[str]) -> list[int]:
+    """Return the indices that a number, a name, or the first words of several names mean."""
+    if not isinstance(landmark, str):
+        if not 0 <= landmark < len(names):
+            raise ValueError(f"--move: landmarks are 0 to {len(names) - 1}, not {landmark}.")
+        return [landmark]
+    if landmark in names:
+        return [names.index(landmark)]
+    if indices := [index for index, name in enumerate(names) if name.startswith(f"{landmark}_")]:
+        return indices
+    stems = ", ".join(dict.fromkeys(re.sub(r"_\d+$", "", name) for name in names))
+    raise ValueError(f"--move: no landmark is called '{landmark}'. Give one of {stems}.")

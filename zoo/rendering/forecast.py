@@ -45,13 +45,13 @@ def forecast(
 
     Args:
         ref: as for ``zoo.load``.
-        clip: video, GIF or folder of images.
+        clip: video, GIF or folder of images; one picture, if the model needs no more.
         out: .mp4 or .gif. The input is never overwritten.
         frames: number of frames to predict.
         fps: the clip's frames per second, in place of its timestamps. Without it, the forecast
             has the rate of the clip's last frames, or 25 if these have no timestamps.
         box: (left, top, width, height) in pixels: the part of the frames to forecast, for a model
-            with a ``working_size``.
+            with a ``working_size``. For a model of heads, it only chooses the head.
         border: draw the borders, grey and red.
         condition: the name or number of a class, or a vector, for a model that takes one.
 
@@ -102,7 +102,9 @@ def forecast(
         if isinstance(model, PoseForecast):
             options["times"] = times[given]
         times = np.append(times, times[-1] + np.arange(1, frames + 1) / fps)
-    predicted = map(canvas.paste, drawing.forecast(context[given], canvas, frames, **options))
+    where = f"the last frame of '{clip}'" if video.expected_length > 1 else f"'{clip}'"
+    renders = drawing.forecast(context[given], canvas, frames, where, **options)
+    predicted = map(canvas.paste, renders)
     output = (
         canvas.present(frame, BORDER_COLOURS[number >= len(context)] if border else None)
         for number, frame in enumerate(chain(seen, predicted))

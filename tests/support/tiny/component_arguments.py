@@ -28,6 +28,7 @@ STUDENT = dict(
 )
 FUSION = dict(backbone=dict(type="encoders/pretrained", **BACKBONE), num_landmarks=3, width=8)
 CENTERNET = dict(encoder=dict(type="encoders/light_unet", num_landmarks=2, width=4, levels=1))
+HEADS = dict(instance_detector=dict(type="detectors/centernet", **CENTERNET), image_size=32)
 ENSEMBLE = dict(
     encoder=dict(type="encoders/light_unet", num_landmarks=3, width=4, levels=1),
     bottleneck=dict(type="bottlenecks/median"),
@@ -328,6 +329,18 @@ EXAMPLES = {
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
     ),
     "pipelines/articulated": ARTICULATED,
+    "motions/landmark_spline": dict(openings=((0, 1, 2, 3),)),
+    "pipelines/heads": dict(image_pipeline=RECONSTRUCTION, **HEADS),
+    "pipelines/head_forecast": dict(
+        image_pipeline=dict(
+            type="pipelines/forecast",
+            image_pipeline=RECONSTRUCTION,
+            predictor=dict(type="predictors/lstm", num_landmarks=3, width=4, depth=2),
+            train_context=2,
+            steps=1,
+        ),
+        **HEADS,
+    ),
     "pipelines/pose_forecast": dict(
         predictor=dict(type="predictors/pose_mlp", **POSE_MLP),  # first: the check takes its K
         **ARTICULATED,

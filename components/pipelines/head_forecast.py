@@ -1,0 +1,71 @@
+"""A forecaster of head crops, with a detector that lets it continue whole pictures."""
+
+from collections.abc import Iterator, Sequence
+
+import torch
+from torch import Tensor
+
+from components.layers.condition import Choice
+from components.ops.grid import at_least_float32
+from components.ops.image.rescale import resize
+from components.pipelines.heads import Heads
+from components.rendering.heads import crops
+from components.rendering.heads.painting import Crop
+from registry.contract import Outputs, need
+from registry.roles import PIPELINES
+
+
+@PIPELINES.register_module("pipelines/head_forecast")
+class HeadForecast(Heads):
+    """``pipelines/heads`` around a ``pipelines/forecast``; it has the arguments of the former.
+
+    Like ``predict``, its ``forecast`` takes crops. ``iter_forecast`` takes whole pictures.
+
+    Source: lee sec 4.2
+    Differs: the paper takes and draws only crops
+    """
+
+    task = "forecasting"
+
+    @property
+    def frames(self) -> int:
+        """How many frames a forecast needs."""
+        return int(self.image_pipeline.frames)
+
+    def forecast(self, frames: Tensor, steps: int, condition: Choice = None) -> Tensor:
+        """Predict the crops that follow, as the image pipeline does.
+
+        Shapes:
+            (B, T, 3, S, S) in [0, 1] -> (B, steps, 3, S, S)
+        """
+        return self.image_pipeline.forecast(frames, steps, condition)
+
+    @torch.no_grad()
+    def iter_forecast(
+        self,
+        frames: Tensor,
+        steps: int,
+        last: Tensor,
+        condition: Choice = None,
+        where: str = "the last frame",
+        box: Sequence[int] | None = None,
+    ) -> Iterator[Tensor]:
+        """Yield the pictures that follow one clip, whose last frame is also given at any size.
+
+        The head's crop in that frame serves for all. ``where`` and ``box`` are as in
+        ``find_subject``.
+
+        Shapes:
+            (1, T, 3, h, w), steps, (1, 3, H, W) -> steps of (1, 3, H, W)
+
+        Raises:
+            ValueError: there are several clips, or the last frame shows no head.
+        """
+        if len(last) != 1:
+            raise ValueError(f"iter_forecast takes one clip, not {len(last)}. Call it for each.")
+        [found], size = self._find_boxes(last, where, box), self.working_size
+        crop = Crop(self.image_pipeline, at_least_float32(last), found, size)
+        clip = [*(resize(frame[None], last.shape[-2:]) for frame in frames[0, :-1]), last]
+        seen = torch.stack([crops.cut(frame, found, size) for frame in clip], dim=1)
+        for render in self.image_pipeline.iter_forecast(seen, steps, crop.image, condition):
+            yield need(crop.paste(Outputs(render=render)), "render")

@@ -1,0 +1,1 @@
+"""The steps by which ``pipelines/heads`` draws in whole pictures."""

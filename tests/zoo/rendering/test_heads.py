@@ -1,0 +1,248 @@
+"""The commands with a model of heads; a head is a blue square with a red and a green eye."""
+
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.data.media.images import read_image
+from components.detectors.centernet import CenterNet
+from components.ops.grid import plane
+from components.pipelines.motion_transfer import MotionTransfer
+from components.predictors.gru import Gru
+from components.visualization.images import write_png
+from components.visualization.landmarks import draw_parts
+from registry import ConfigError, build
+from registry.contract import Landmarks
+from registry.findings import KeypointZooWarning
+from registry.instances import Detections
+from registry.protocols import Forecasts
+from tests.support.frames import iter_frames
+from tests.support.tiny.component_arguments import HEADS, MASK_BLEND, RECONSTRUCTION
+from tests.support.tiny.warping import make_rigid, warping_node, write_run
+from zoo.cli import main
+from zoo.rendering.edit_pose import Editor, write_edit
+
+SPLINE = dict(type="motions/landmark_spline")
+WARPING = warping_node() | {"working_size": 32}
+FORECAST = dict(
+    type="pipelines/forecast",
+    image_pipeline=WARPING,
+    predictor=dict(type="predictors/gru", num_landmarks=2, width=4, state="points"),
+    train_context=1,
+    steps=1,
+)
+NODES = {
+    "spline": dict(type="pipelines/heads", image_pipeline=WARPING, motion=SPLINE),
+    "decoded": dict(
+        type="pipelines/heads", image_pipeline=RECONSTRUCTION | {"compositor": MASK_BLEND}
+    ),
+    "warped": dict(type="pipelines/head_forecast", image_pipeline=FORECAST),
+}
+
+
+def scene(*heads, apart=8):
+    """A dark picture of noise, with heads (x, y, half side) whose eyes are level."""
+    image = np.random.default_rng(0).integers(0, 60, (120, 200, 3), np.uint8)
+    for x, y, half in heads:
+        image[y - half : y + half, x - half : x + half] = (0, 0, 255)
+        for channel, eye in enumerate((x - apart, x + apart)):
+            image[y - 3 : y + 3, eye - 3 : eye + 3, channel] = 255
+    return image
+
+
+def eyes(image):
+    """Return the centres of the red and the green pixels, as x, y, x, y."""
+    places = [np.argwhere(image[..., channel] > 150).mean(axis=0)[::-1] for channel in (0, 1)]
+    return pytest.approx(np.ravel(places) + 0.5, abs=0.8)
+
+
+def tensor(*images):
+    return torch.from_numpy(np.stack(images)).movedim(-1, 1) / 255
+
+
+def make(kind):
+    """Write the run of a model, and return its name."""
+    torch.manual_seed(0)
+    pipeline = build(node := NODES[kind] | HEADS, "model")
+    if kind == "warped":
+        make_rigid(pipeline.image_pipeline.image_pipeline)
+    return str(write_run(Path(kind), node, pipeline))
+
+
+@pytest.fixture(autouse=True)
+def searched(tmp_path, monkeypatch):
+    """Stand in for the networks; return the frames that the detector, which wobbles, has seen."""
+    seen = []
+
+    def find_instances(self, frames, min_score, zoom):
+        found = []
+        for frame in frames:
+            seen.append(frame)
+            boxes = cv2.connectedComponentsWithStats(np.uint8(frame[..., 2] > 200))[2][1:]
+            centres = boxes[:, :2] + (boxes[:, 2:4] - 1) / 2 + len(seen) % 2
+            found.append(Detections(centres, 1.5 * boxes[:, 2], np.ones(len(boxes))))
+        return found
+
+    def find_landmarks(self, image):
+        image = self._reduce(image)
+        weights = (image[:, :2, ..., None] - 0.3).clamp(min=0) + 1e-9
+        xy = (weights * plane(*image.shape[2:])).sum(dim=(2, 3)) / weights.sum(dim=(2, 3))
+        return Landmarks(xy=xy)
+
+    monkeypatch.setattr(CenterNet, "find_instances", find_instances)
+    monkeypatch.setattr(CenterNet, "noun", "cat", raising=False)
+    monkeypatch.setattr(MotionTransfer, "find_landmarks", find_landmarks)
+    monkeypatch.chdir(tmp_path)
+    write_png(Path("one.png"), scene((60, 50, 20)))
+    return seen
+
+
+def run(line):
+    return main(line.split())
+
+
+@pytest.mark.parametrize("kind", ["spline", "warped"])
+def test_an_edit_moves_the_head_and_leaves_the_rest(kind, searched):
+    editor, picture = Editor(make(kind), ["one.png"]), read_image("one.png")
+    np.testing.assert_array_equal(editor.draw(0), picture)
+    write_edit(editor, "one.png", {0: (3, -4), 1: (3, -4)}, "out.png", "render")
+    edited = read_image("out.png")
+    assert eyes(edited) == [55, 46, 71, 46]
+    np.testing.assert_array_equal(edited[:, 115:], picture[:, 115:])
+    assert len(searched) == 1
+
+
+def test_the_start_of_names_moves_a_group():
+    editor = Editor(make("spline"), ["one.png"])
+    editor.model.keypoints["names"] = ["left_eye_1", "left_eyebrow_1"]
+    for name, expected in (("left", [52, 55, 68, 55]), ("left_eye", [52, 55, 68, 50])):
+        write_edit(editor, "one.png", {name: (0, 5)}, "out.png", "render")
+        assert eyes(read_image("out.png")) == expected
+    with pytest.raises(ValueError, match=r"Give one of left_eye, left_eyebrow\.$"):
+        write_edit(editor, "one.png", {"ear": (0, 5)}, "out.png", "render")
+
+
+def test_the_largest_head_is_taken_unless_a_box_chooses():
+    model = zoo.load(make("spline"))
+    picture = tensor(scene((30, 30, 16), (185, 70, 15), (120, 70, 24)))
+    for box, x in ((None, 120), ((20, 20, 20, 20), 30), ((170, 0, 30, 120), 185)):
+        found = model.find_subject(picture, box=box).xy[0, :, 0]
+        assert (100 * (found + 1)).tolist() == pytest.approx([x - 8, x + 8], abs=0.5)
+    with pytest.raises(ValueError, match="no cat is found in the box of the picture"):
+        model.find_subject(picture, box=(60, 0, 20, 20))
+
+
+def test_a_swap_keeps_place_and_size_and_takes_the_tilt():
+    model, source = zoo.load(make("spline")), scene((60, 50, 20))
+    turn = cv2.getRotationMatrix2D((139.5, 59.5), 10, 1.5)
+    other = cv2.warpAffine(scene((140, 60, 20)), turn, (200, 120))
+    renders = model.reconstruct(tensor(source), tensor(other, other[::-1]))
+    rise = 8 * np.sin(np.radians(10))
+    for render, sign in zip(renders, (1, -1), strict=True):
+        expected = [52, 50 + sign * rise, 68, 50 - sign * rise]
+        assert eyes(255 * render.movedim(0, -1).numpy()) == expected
+
+
+@pytest.mark.parametrize("command", ["edit {} empty.png", "swap {} one.png empty.png"])
+def test_a_picture_without_a_head_is_named(command, capsys):
+    write_png(Path("empty.png"), scene())
+    assert run(f"{command.format(make('spline'))} --out out.png") != 0
+    assert "no cat is found in 'empty.png'." in capsys.readouterr().err
+
+
+def test_a_clip_is_followed_without_jitter_and_held_where_its_head_is_lost():
+    model, larger = zoo.load(make("warped")), (150, 60, 28)
+    clip = [scene((40, 60, 20))] * 2 + [scene((40, 62, 20), larger), scene(larger), scene()]
+    drive = model.driver(tensor(scene((60, 50, 20))), tensor(clip[0]), False)
+    with pytest.warns(KeypointZooWarning, match="the cat is not found") as caught:
+        xy = drive(tensor(*clip)).xy
+    assert len(caught) == 1
+    assert torch.equal(xy[0], xy[1])
+    assert (60 * (xy[:, 0, 1] + 1)).tolist() == pytest.approx([50, 50, 52, 52, 52], abs=0.3)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("flags", "heights"),
+    [
+        ("", [50, 52]),
+        ("--absolute", [50, 52]),
+        ("--best-frame", [48, 50]),
+        ("--driving-box 130 40 40 40", [50, 48]),
+    ],
+)
+def test_an_animation_has_the_size_of_the_picture(flags, heights, searched):
+    for t in range(2):
+        frame = scene((40, 60 + 2 * t, 20), (150, 60 - 2 * t, 18))
+        if flags == "--best-frame" and not t:  # only the second frame has level eyes
+            frame[63, 29:35, 0] = 255
+        write_png(Path(f"clip/{t}.png"), frame)
+    assert run(f"animate {make('spline')} one.png clip --out out.gif {flags}") == 0
+    frames = list(iter_frames("out.gif"))
+    assert np.shape(frames) == (2, 120, 200, 3)
+    for frame, y in zip(frames, heights):
+        assert eyes(frame) == [52, y, 68, y]
+    assert sum(np.array_equal(frame, read_image("one.png")) for frame in searched) == 1
+
+
+def test_one_picture_is_forecast_at_its_size(monkeypatch, capsys):
+    def sink(self, states, steps):
+        return states + torch.arange(1, steps + 1)[:, None, None] * torch.tensor((0, 2 / 30))
+
+    monkeypatch.setattr(Gru, "forward", sink)
+    line = f"forecast {make('warped')} one.png --frames 2 --no-border --out out.gif"
+    assert run(line) == 0
+    for frame, y in zip(iter_frames("out.gif"), (50, 52, 54), strict=True):
+        assert eyes(frame) == [52, y, 68, y]
+    assert run(f"{line} --box 150 0 40 40") != 0
+    assert "no cat is found in the box of 'one.png'." in capsys.readouterr().err
+
+
+def test_only_a_model_of_a_forecaster_forecasts():
+    assert not isinstance(build(NODES["spline"] | HEADS, "model"), Forecasts)
+    with pytest.raises((ValueError, ConfigError), match="use pipelines/head_forecast"):
+        build(NODES["warped"] | HEADS | {"type": "pipelines/heads"}, "model")
+
+
+@pytest.mark.slow
+def test_a_decoded_head_has_its_own_layers_and_a_close_up():
+    editor, picture = Editor(make("decoded"), ["one.png"]), read_image("one.png")
+    model, render, mask = editor.model, editor.draw(0), editor.draw(0, layer="mask")
+    crop = cv2.resize(picture[21:81, 31:91] / 255, (32, 32), interpolation=cv2.INTER_AREA)
+    crop = 255 * tensor(crop).float()
+    own = model.image_pipeline.renderer(crop)(model.predict(crop).landmarks)
+    for drawn, expected in ((render, own.render), (mask, own.layers.mask)):
+        expected = cv2.resize(expected[0, 0].numpy(), (60, 60)).clip(0, 1)
+        np.testing.assert_allclose(drawn[41:61, 51:71, 0], 255 * expected[20:40, 20:40], atol=2)
+    np.testing.assert_array_equal(render[:, 91:], picture[:, 91:])
+    assert not mask[:, 91:].any()
+    row = editor.draw(0, layer="all")
+    assert row.shape[1] == 7 * 324 - 4
+    assert (row[-320:, :320, 2] > 200).mean() == pytest.approx((40 / 78) ** 2, abs=0.02)
+
+
+def test_each_part_has_the_colour_of_its_landmark():
+    maps = torch.zeros(2, 4, 4)
+    maps[0, :, :2], maps[1, :2, 2:] = 1, 0.01
+    drawn = draw_parts(np.zeros((40, 60, 3), np.uint8), maps, (20, 0, 40, 40)) > 128
+    colours = drawn[(5, 5, 35, 5), (25, 55, 55, 5)]
+    np.testing.assert_array_equal(colours, [(1, 0, 0), (0, 1, 1), (0, 0, 0), (0, 0, 0)])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", NODES)
+def test_a_package_verifies_and_draws_as_its_run(kind, monkeypatch):
+    stand_in = CenterNet.find_instances
+    folder = Path.cwd()
+    monkeypatch.undo()
+    monkeypatch.chdir(folder)
+    monkeypatch.setattr(CenterNet, "find_instances", stand_in)
+    zoo.save(model := zoo.load(make(kind)), "package", name="heads", license="mit")
+    assert zoo.verify("package", deep=True).problems == []
+    pose = model.find_subject(picture := tensor(read_image("one.png")))
+    renders = [each.renderer(picture, pose)(pose).render for each in (model, zoo.load("package"))]
+    torch.testing.assert_close(*renders)
