@@ -108,8 +108,8 @@ train = dict(
 evaluate = dict(
     metrics=dict(
         l1=dict(type="metrics/l1"),
-        # It downloads DINOv2. The papers' judge finds 68 points, so their AKD is not comparable.
-        akd=dict(type="metrics/keypoint_distance", judge="flow-portraits"),
+        # It downloads DINOv2. The papers' judge finds the same 68 points, but is another network.
+        akd=dict(type="metrics/keypoint_distance", judge="keypointgan-faces"),
     ),
     crop="none",
 )

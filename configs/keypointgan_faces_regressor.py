@@ -1,4 +1,4 @@
-"""Pre-training of the face regressor for keypointgan_faces (KeypointGAN, supplement F.2).
+"""Pre-training of the face regressor for keypointgan_faces_small (KeypointGAN, supplement F.2).
 
 Expects data/faces/prior_landmarks.csv (id, x0, y0 ... y67 in 128-pixel crops). A minute on 2 cores.
 """

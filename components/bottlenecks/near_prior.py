@@ -1,5 +1,7 @@
 """Landmarks that are sought where the poses of a prior have their keypoints."""
 
+from dataclasses import replace
+
 import torch
 from torch import Tensor
 
@@ -23,6 +25,9 @@ class NearPrior(Gaussian):
     Args:
         num_landmarks: K.
         spread: the width of that Gaussian, in standard deviations of the keypoint in the prior.
+        modes: above 0, the landmarks are replaced by the nearest pose that so many principal
+            components of the prior can form, at any place, size and angle. Neighbours on an
+            outline then stay in line, as KeypointGAN's regressor keeps them. Images must be square.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
@@ -34,14 +39,19 @@ class NearPrior(Gaussian):
     reads: Ports = (HEATMAPS,)
     centres: Tensor
     inverse_widths: Tensor
+    projection: Tensor
 
-    def __init__(self, *, num_landmarks: int, spread: float = 2.0) -> None:
+    def __init__(self, *, num_landmarks: int, spread: float = 2.0, modes: int = 0) -> None:
         super().__init__()
         if not spread > 0:
             raise ValueError(f"spread={spread} must be above 0.")
-        self.spread = spread
+        if not 0 <= modes < num_landmarks:
+            raise ValueError(f"modes={modes} must be from 0 to {num_landmarks - 1}.")
+        self.spread, self.modes = spread, modes
         self.register_buffer("centres", torch.zeros(num_landmarks, 2))
         self.register_buffer("inverse_widths", torch.zeros(num_landmarks, 2))
+        if modes:
+            self.register_buffer("projection", torch.eye(2 * num_landmarks))
 
     @property
     def usual_pose(self) -> Tensor | None:
@@ -55,10 +65,30 @@ class NearPrior(Gaussian):
         maps = at_least_float32(maps)
         pixels = plane(maps.shape[-2], maps.shape[-1], like=maps)  # (h, w, 2)
         offsets = (pixels - self.centres[:, None, None]) * self.inverse_widths[:, None, None]
-        return super().forward(maps - offsets.square().sum(dim=-1) / 2)
+        landmarks = super().forward(maps - offsets.square().sum(dim=-1) / 2)
+        if not self.modes:
+            return landmarks
+        with torch.autocast(maps.device.type, enabled=False):
+            xy = landmarks.xy.flatten(1) @ self.projection.to(landmarks.xy)
+        return replace(landmarks, xy=xy.view_as(landmarks.xy))
 
     def learn_prior_poses(self, poses: Tensor) -> None:
-        """Take the mean and the standard deviation of the prior's poses (N, K, 2)."""
+        """Take the mean, the standard deviation and the modes of the prior's poses (N, K, 2)."""
         deviation = poses.std(dim=0, correction=0).clamp_min(MIN_DEVIATION)
         self.centres.copy_(poses.mean(dim=0))
         self.inverse_widths.copy_(1 / (self.spread * deviation))
+        if self.modes:
+            self.projection.copy_(_project_on_modes(poses, self.modes))
+
+
+def _project_on_modes(poses: Tensor, count: int) -> Tensor:
+    """Return the orthogonal projection (2 K, 2 K) on the shifts and the modes of poses (N, K, 2).
+
+    As complex numbers, a mode's multiples include its rotations, so no pose has to be aligned.
+    """
+    points = torch.view_as_complex(poses.double().contiguous())
+    modes = torch.linalg.svd(points - points.mean(dim=1, keepdim=True), full_matrices=False).Vh
+    shift = torch.ones_like(modes[:1]) / modes.shape[1] ** 0.5
+    rows = torch.cat((shift, modes[:count]))
+    basis = torch.view_as_real(torch.cat((rows, 1j * rows))).flatten(1)
+    return basis.T @ basis

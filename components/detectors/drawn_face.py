@@ -20,8 +20,9 @@ from components.rendering.portrait.face_finding import (
     face_window,
 )
 from components.rendering.portrait.feature_matching import STIFFNESS, fit_map, search
+from components.visualization.images import to_uint8
 from registry.contract import Landmarks
-from registry.protocols import Encoder
+from registry.protocols import Encoder, InstanceDetector
 from registry.roles import DETECTORS
 
 MAX_ALIGNMENTS = 3
@@ -31,17 +32,22 @@ SMALL_SHARE = 0.3  # of a view's side, up to which a face is small
 NUM_SMALL_CANDIDATES = 2
 MIN_FURTHER_SIMILARITY = 0.6  # of a place that may be another face, relative to the first face's
 MAX_FALSE_CANDIDATES = 2  # after which the search for further faces ends
+MIN_HEAD_SCORE = 0.35  # lower than for a photograph, since a drawing may be animated too
+HEAD_SQUARE = (0.0, 0.1, 1.06)  # the face window in a square of `heads`: x, y and half the side
 
 
 @DETECTORS.register_module("detectors/drawn_face")
 class DrawnFace(nn.Module):
     """A face finder without weights, for features in which a drawn eye resembles a real one.
 
-    DINOv2's do. A face must be upright, and at least a tenth as high as the image's longer side.
-    Its score is the mean cosine of its features and the drawing's. Each takes seconds on a CPU.
+    DINOv2's do. A face must be upright, and its score is the mean cosine of its features and the
+    drawing's.
 
     Args:
         max_faces: the search ends after so many faces of one image.
+        heads: says where the faces are, as that of ``configs/face_finder.py`` does; the largest
+            comes first. Without it, the drawing is sought all over the image. That takes seconds,
+            and a face must be at least a tenth as high as the image's longer side.
 
     Shapes:
         (1, 3, H, W) -> Landmarks with xy (1, 7, 2), for each face
@@ -50,13 +56,13 @@ class DrawnFace(nn.Module):
     Source: none
     """
 
-    def __init__(self, *, max_faces: int = 6) -> None:
+    def __init__(self, *, max_faces: int = 6, heads: InstanceDetector | None = None) -> None:
         super().__init__()
-        self.max_faces = max_faces
+        self.max_faces, self.heads = max_faces, heads
 
     def start(self, encoder: Encoder, min_score: float) -> Callable[[Tensor], Iterator[Landmarks]]:
         """Return a function that yields the faces of an image, as they are asked for."""
-        matcher = _Matcher(encoder, min_score)
+        matcher = _Matcher(encoder, min_score, self.heads)
         return lambda image: islice(matcher.iter_faces(image), self.max_faces)
 
 
@@ -70,8 +76,9 @@ class _View(NamedTuple):
 class _Matcher:
     """Holds the features of the drawing, which are computed for the first image."""
 
-    def __init__(self, encoder: Encoder, min_score: float) -> None:
+    def __init__(self, encoder: Encoder, min_score: float, heads: InstanceDetector | None) -> None:
         self._encoder = encoder
+        self._heads = heads
         self._min_score = min_score
         self._drawn = torch.empty(0)
         self._weights = torch.empty(0)
@@ -83,6 +90,10 @@ class _Matcher:
             drawing = torch.from_numpy(draw_face(VIEW_SIZE)).to(image).movedim(-1, 0)[None] / 255
             self._drawn = encode(self._encoder, drawing, face_window(image))
             self._weights = face_weights(self._drawn.shape[-1], image)
+        if self._heads is not None:
+            faces = (self._align(image, window) for window in _iter_heads(self._heads, image))
+            yield from (face for face in faces if face is not None)
+            return
         whole = self._view(image, windows.whole(image))
         for window in self._iter_candidates(image, whole):
             if (face := self._align(image, window)) is not None:
@@ -160,6 +171,16 @@ class _Matcher:
             score=points.new_full((1, len(points)), score),
             extra={"window": window[None], "features": features},
         )
+
+
+def _iter_heads(heads: InstanceDetector, image: Tensor) -> Iterator[Tensor]:
+    """Yield the rough face windows of an image (1, 3, H, W), the largest first."""
+    [found] = heads.find_instances([to_uint8(image[0])], MIN_HEAD_SCORE, 1.0)
+    size = image.new_tensor(image.shape[:-3:-1])
+    for row in (-found.sides).argsort(kind="stable"):
+        centre = (2 * image.new_tensor(found.centers[row]) + 1) / size - 1
+        square = torch.cat(((float(found.sides[row]) / size).diag(), centre[:, None]), dim=1)
+        yield windows.compose(square, windows.square(*HEAD_SQUARE, image))
 
 
 def _iter_tiles(whole: Tensor) -> Iterator[Tensor]:

@@ -21,6 +21,7 @@ class LandmarkFeatures(nn.Module):
     Args:
         weights: VGG19 weights: ``torchvision`` (downloads once), a file, or ``random`` for runs and
             tests without a download, as in ``losses/perceptual``.
+        name: a model of timm in place of the VGG, with its ``weights`` and ``taps``.
         taps: convolutions to compare, after their ReLU; by default FOMM's.
         variance: variance of the window; that of FOMM's drawn landmarks.
         weight: loss weight.
@@ -44,14 +45,16 @@ class LandmarkFeatures(nn.Module):
         self,
         *,
         weights: str,
+        name: str | None = None,
         taps: Sequence[str] = ("conv1_1", "conv2_1", "conv3_1", "conv4_1", "conv5_1"),
         variance: float = 0.01,
         weight: float = 1.0,
         width: int = 64,
     ) -> None:
         super().__init__()
+        ones = [1.0] * len(taps)
         self.vgg = Perceptual(
-            weights=weights, taps=taps, relu=True, tap_weights=[1.0] * len(taps), width=width
+            weights=weights, name=name, taps=taps, relu=True, tap_weights=ones, width=width
         )
         self.variance, self.weight = variance, weight
 

@@ -39,8 +39,8 @@ class KeypointDistance(ImageScore):
 
     Args:
         judge: a model of named points, as ``zoo.load`` takes it: ``named-person-v2`` for bodies, or
-            ``flow-portraits`` for faces. The result names it. A point that it misses in the render
-            is not left out, but counts as a distance of a quarter of the picture's height.
+            ``keypointgan-faces``. The result names it. A point that it misses in the render is
+            not left out, but counts as a distance of a quarter of the picture's height.
             It is ignored if ``detector`` or ``weights`` is given, as by a config that inherits it.
         detector: alternatively, the evaluation network, a bottleneck (from a plugin) that takes
             images (B, 3, H, W) in [0, 1]; a ``score`` of 0 means that a point was not found.

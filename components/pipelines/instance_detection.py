@@ -1,15 +1,17 @@
 """Train a detector of the animals in whole frames."""
 
 from dataclasses import replace
-from typing import cast
+from typing import Any, cast
 
 import torch
 from torch import Tensor, nn
 
 from components.base_pipeline import BasePipeline
 from registry.contract import Batch, Landmarks, Outputs
+from registry.data.loader import RunCache
 from registry.protocols import InstanceDetector
 from registry.roles import PIPELINES
+from registry.signatures import call_optional
 
 
 @PIPELINES.register_module("pipelines/instance_detection")
@@ -37,6 +39,11 @@ class InstanceDetection(BasePipeline):
     def forward(self, batch: Batch) -> Outputs:
         """Return the detector's outputs for the driving image."""
         return self.detector(batch)
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Return the dataset, after passing it to the detector's ``learn_boxes``, if it has one."""
+        call_optional(self.detector, "learn_boxes", dataset)
+        return dataset
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import cache
-from typing import Any
+from typing import Any, ClassVar
 
 import torch
 from torch import Tensor
@@ -25,7 +25,14 @@ from components.rendering.portrait.head_warping import HeadWarper
 from components.rendering.portrait.poses import ClipDriver, bend
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.findings import Finding, warn
-from registry.protocols import Compositor, Driver, Encoder, FaceFinder, FlowEstimator
+from registry.protocols import (
+    Compositor,
+    Driver,
+    Encoder,
+    FaceFinder,
+    FlowEstimator,
+    InstanceDetector,
+)
 from registry.roles import DETECTORS, PIPELINES
 
 MIN_OTHER_SCORE = 0.8  # relative to the first face's; a collar may just pass min_score
@@ -47,6 +54,7 @@ class Portrait(RenderingMixin, BasePipeline):
         flow: estimates optical flow.
         compositor: takes a foreground with an opacity, and the person's mask as the drawn maps.
         face_finder: finds the faces; None stands for ``detectors/drawn_face``.
+        head_finder: tells that default where the faces are, as its ``heads``. It is not trained.
         image_size: side to which a loaded model's ``predict`` resizes images. Animation takes
             picture and clip at their own sizes.
         working_size: side in pixels at which a face is tracked, from its brows to its chin.
@@ -72,6 +80,7 @@ class Portrait(RenderingMixin, BasePipeline):
     """
 
     connect_parts = None
+    frozen_parts: ClassVar[tuple[str, ...]] = ("head_finder",)
     main_group = "parts"
     task = "motion-transfer"
     differentiable = False
@@ -85,6 +94,7 @@ class Portrait(RenderingMixin, BasePipeline):
         flow: FlowEstimator,
         compositor: Compositor,
         face_finder: FaceFinder | None = None,
+        head_finder: InstanceDetector | None = None,
         image_size: int = 256,
         working_size: int = 128,
         min_score: float = 0.58,
@@ -106,6 +116,7 @@ class Portrait(RenderingMixin, BasePipeline):
         self.flow = flow
         self.compositor = compositor
         self.face_finder = face_finder
+        self.head_finder = head_finder
         self.image_size = image_size
         self.working_size = working_size
         self.min_score = min_score
@@ -128,7 +139,7 @@ class Portrait(RenderingMixin, BasePipeline):
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
-        """Find the landmarks of one face in each image, which takes seconds on a CPU.
+        """Find the landmarks of one face in each image; with a head finder, of the largest.
 
         An image without a face gets those of the drawing, with the lowest score. In the
         landmarks' ``extra``, ``has_other_faces`` (B,) says where the face finder offers more.
@@ -168,7 +179,7 @@ class Portrait(RenderingMixin, BasePipeline):
                 "cannot hold. Load it in float32; zoo.use_precision lowers its backbone alone."
             )
         finder: Any = (
-            DETECTORS.get("detectors/drawn_face")()
+            DETECTORS.get("detectors/drawn_face")(heads=self.head_finder)
             if self.face_finder is None
             else self.face_finder
         )

@@ -56,7 +56,9 @@ def image_statistics(pipeline: Any, images: Tensor) -> dict[str, Tensor]:
     Returns:
         name -> (B,), at least 0; empty if the pipeline does not find landmarks in images.
     """
-    model = getattr(pipeline, "image_pipeline", pipeline)  # of a forecast
+    model = pipeline
+    while hasattr(model, "image_pipeline"):  # of a forecast, or of heads
+        model = model.image_pipeline
     outputs: Outputs
     if "landmarks" in model.infers:
         outputs = infer_as_published(model, Batch(source=images, driving=images, target=images))

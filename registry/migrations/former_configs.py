@@ -18,7 +18,9 @@ from registry.config.locations import SHIPPED_CONFIG_DIR
 
 ARCHIVE = Path(__file__).with_name("former_configs.json.gz")
 # The configs whose model was corrected in 0.8.0 -> the keys by which a corrected model is known.
+# The name keypointgan_faces has passed to another pipeline in 0.11.0.
 CORRECTED = {
+    "keypointgan_faces.py": ("type",),
     "sanchez_celeba.py": (
         *("encoder.num_maps", "encoder.core_maps", "appearance_encoder.type", "decoder.type"),
     ),
@@ -46,7 +48,8 @@ def config_of_model(file: Path, model: Mapping[str, Any]) -> Path:
         get_node(model, key, "absent") == get_node(shipped, key) for key in CORRECTED[file.name]
     ):
         return file
-    return _unpack()[1][f"_uncorrected/{file.name}"]
+    files = _unpack()[1]
+    return files.get(f"_uncorrected/{file.name}", files[file.name])
 
 
 @cache

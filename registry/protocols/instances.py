@@ -38,6 +38,8 @@ class InstanceDetector(Network, Protocol):
         input_side: the side to which it resizes a typical crop, in pixels; None if it has none.
             ``distill`` trains a detector further if it has both, takes ``crop_sides`` and
             ``single`` as arguments, and fills ``extra.center_logits`` and ``extra.log_sides``.
+
+    A detector of heads also has a ``noun``, such as "face" or "cat", for messages.
     """
 
     single: bool = False

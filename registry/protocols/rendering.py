@@ -36,8 +36,9 @@ class Renders(Protocol):
     ``find_subject(pictures, where)`` returns the poses of whole pictures, and raises a ValueError
     that names ``where`` if one has no subject. ``retarget(pose, source_pose, found)`` returns the
     pose of another picture, which was ``found`` before any edit, as the source's subject would take
-    it. The ``extra`` of its landmarks has the subject's ``mask``. If its ``renderer`` takes a
-    ``source_pose``, it gets what ``find_subject`` has found. See ``pipelines/articulated``.
+    it. If its ``renderer`` takes a ``source_pose``, it gets what ``find_subject`` has found. With
+    layers, the ``extra`` of its landmarks has the subject's ``mask``, unless an ``image_pipeline``
+    draws them. See ``pipelines/articulated`` and ``pipelines/heads``.
     """
 
     working_size: int | None = None

@@ -47,7 +47,9 @@ def config_tables(entries: Sequence[Entry], heading: str = "##") -> Iterator[str
         if method.paper_config:
             sentences.append(f"Its main config is `{overview.config_name(method.paper_config)}`.")
         if method.start:
-            sentences.append(f"On a CPU, start with `{overview.config_name(method.start)}`.")
+            [start] = (entry.config for entry in members if entry.name == method.start)
+            assert start is not None
+            sentences.append(f"On a CPU, start with `{start.stem}`.")
         yield wrap(" ".join(sentences))
         rows = []
         for entry in sorted(members, key=lambda entry: list(KINDS).index(entry.kind)):

@@ -26,6 +26,14 @@ def train_config(name: str) -> Path:
     return train_and_evaluate(config, Path("runs", config.stem), resume="auto").work_dir
 
 
+def train_parts(name: str) -> Path:
+    """Train and join the parts of an entry's recipe, or resume them; return the run's folder."""
+    config = find_entry(name).config
+    assert config is not None
+    train_recipe(config, run := Path("runs", config.stem), resume="auto", name=config.stem)
+    return run
+
+
 def train_ensemble(
     write: Callable[[], None], describe: Callable[[Path, Path], str] | None, name: str
 ) -> Path:
@@ -60,7 +68,114 @@ class BundledEntry:
     train: Callable[[str], Path] = train_config
 
 
+NOT_FOR = (
+    "**It is not for** identifying or watching anyone, or for showing anyone in a way to which they "
+    "have not consented. FairFace is balanced over seven groups of origin, but how fair the model "
+    "is to each was not measured, and it has seen no child."
+)
+KEYPOINTGAN_DESIGN = (
+    "**It has learned from no picture with labelled points.** It has the two losses of "
+    "KeypointGAN: a picture is rebuilt from its drawn skeleton, and a critic compares the points "
+    "with unpaired poses. These parts differ from the paper:\n\n"
+    "- The encoder is a small head on frozen DINOv2, and gives points in place of a skeleton "
+    "image. So there is no regressor, and the critic sees coordinates.\n"
+    "- The decoder rebuilds DINOv2's features in place of pixels, and only serves training. `swap` "
+    "and `edit` move the picture's own pixels with the points.\n"
+    "- Added losses make the points follow a known warp, have one peak each, and lie on average "
+    "where the poses do.\n"
+    "- A finder, which has learned from boxes, places the crop."
+)
+FINDER_FAILURES = (
+    "Heads that are tilted by more than about 40 degrees, seen from behind, or narrower than a "
+    "twentieth of the picture's longer side. It gives no points for these."
+)
+
 ENTRIES = {
+    "keypointgan-faces": BundledEntry(
+        recording="fairface",
+        purpose="It finds the 68 points of iBUG on every face of a photograph or a clip. `swap` and "
+        "`edit` draw the paper's figures 9 and 10 with them, and `evaluate --judge "
+        f"keypointgan-faces` takes it as the judge of an animation.\n\n{KEYPOINTGAN_DESIGN}\n"
+        f"- The points are kept to the principal components of the poses.\n\n{NOT_FOR}",
+        split="Its points are learned from 2,000 faces of FairFace, which its authors had aligned "
+        "by a detector, and from 6,000 poses. The height of the brows and the mean tilt of the "
+        "poses were chosen on LFPW's labelled training faces. The table under Results scores the "
+        "common test faces of 300-W, in crops that their true points have placed.",
+        failures=(
+            FINDER_FAILURES,
+            "Profiles and hidden parts, which get points all the same.",
+            "Eyelids and grimaces: its points follow them only in part.",
+        ),
+        train=train_parts,
+    ),
+    "keypointgan-cats": BundledEntry(
+        recording="oxford_cats",
+        purpose="It finds the nine points of the CAT dataset on every cat of a photograph or a "
+        "clip: the eyes, the mouth, and the tip and both corners of each ear. As in that data set, "
+        "left is the picture's left. `swap` and `edit` move the head with them.\n\n"
+        f"{KEYPOINTGAN_DESIGN}",
+        split="Its points are learned from 2,000 of these heads, and from AwA's shapes without "
+        "their pictures. Half of the boxes are by Oxford's annotators, and the others are "
+        "model-labelled. AwA has one point at the base of an ear, so the offsets of CAT's two "
+        "corners, the place of the mouth and the size of the poses were chosen on 147 labelled "
+        "cats of CAT. The table under Results scores the others, in crops that their true points "
+        "have placed.",
+        failures=(
+            FINDER_FAILURES,
+            "Profiles, and ears that are folded or hidden, which get points all the same.",
+            "A dog's head, which it now and then takes for a cat's.",
+        ),
+        train=train_parts,
+    ),
+    "factorized-faces": BundledEntry(
+        recording="fairface",
+        purpose="It finds ten landmarks on every face of a photograph or a clip, and separates the "
+        "face from its background. `keypoint-zoo edit factorized-faces photo.jpg --layer all --out "
+        "layers.png` draws the paper's figure 7.\n\n"
+        "**It has learned from no labelled point.** As in the paper, a perceptual loss asks it to "
+        "rebuild a picture from its landmarks and from the appearance and the background of a "
+        "warped copy. These parts differ from the paper:\n\n"
+        "- The networks are far smaller, and the loss has ResNet-18 in place of a VGG.\n"
+        "- The crop is closer, its centre counts most, and the target is warped too.\n"
+        "- Each landmark is sought near an anchor. Added losses make it follow a known warp, have "
+        "one peak, and lie on a part that looks alike in all faces.\n"
+        "- The mask's area costs a little.\n"
+        f"- A finder, which has learned from boxes, places the crop.\n\n{NOT_FOR}",
+        split="It learned from FairFace alone. The table under Results has the paper's regression, "
+        "fitted on 2,880 of MAFL's training faces and scored on 225 of its test faces.",
+        failures=(
+            FINDER_FAILURES,
+            "Drawing a likeness. It paints a small, soft face from ten colours and textures, so "
+            "`swap` and `edit` show what it has learned, and make no usable photograph.",
+            "Hair and neck, which count as background.",
+        ),
+        train=train_parts,
+    ),
+    "fomm-faces-flow": BundledEntry(
+        recording="grid",
+        purpose="It moves the face of a photograph as a clip shows it, or by itself with `forecast`. "
+        "`keypoint-zoo edit fomm-faces-flow photo.jpg --layer all --out parts.png` shows its part "
+        "maps.\n\n"
+        "**It has learned from no labelled point.** It has both losses of Lee et al.: near each "
+        "landmark, the motion must be the optical flow, and the result must have the true frame's "
+        "features. These parts differ from the paper:\n\n"
+        "- The landmarks come from a small head on frozen ResNet-18, and are sought near anchors.\n"
+        "- The decoder moves the picture's own pixels, and paints only what they do not show.\n"
+        "- The flow is that of dense inverse search, and the features are ResNet-18's.\n"
+        "- Added losses compare the pixels, and make the landmarks follow a known warp.\n"
+        "- Its recurrent network predicts how the points change, and not their affine maps.\n"
+        "- A finder, which has learned from boxes, places the crop.\n\n"
+        "**Ask for the consent** of whoever is shown, and do not present a result as a recording. "
+        "It has seen few speakers, nearly all with light skin.",
+        split="It learned from the 16 training speakers. The table under Results rebuilds frames "
+        "of nine clips of other people from their first frames.",
+        failures=(
+            FINDER_FAILURES,
+            "Eyelids, teeth and turns of the head. `flow-portraits` follows a speaker better.",
+            "A video from one picture says no words, and is the same each time.",
+        ),
+        train=train_parts,
+    ),
     "keypointgan-upper-body": BundledEntry(
         recording="gestures",
         purpose="It finds the seven joints of BBC Pose on one person who faces the camera and is "

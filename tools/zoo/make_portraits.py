@@ -1,10 +1,11 @@
-"""Write the bundled flow-portraits, which has neither data nor weights of its own.
+"""Write the bundled flow-portraits, whose only weights are the finder of keypointgan-faces.
 
 python tools/zoo/make_portraits.py
 """
 
 import argparse
 import io
+from pathlib import Path
 
 import numpy as np
 import torch
@@ -17,6 +18,7 @@ from components.data.synthetic.face_drawing import draw_face
 from components.visualization.images import to_uint8
 from registry import load_config
 from registry.build import build_model
+from registry.training.initial_weights import load_initial_weights
 from registry.type_aliases import Array
 from zoo.catalog.index import find_entry
 
@@ -47,7 +49,13 @@ side to show.
 - Hands, hair or a microphone in front of the mouth or the eyes, narrow glasses and reflections.
 - Bodies. Only the head and the neck move.
 - It was scored on few people, nearly all with light skin. DINOv2 brings the biases of its own \
-training images."""
+training images.
+
+### Data
+
+Only its finder of faces has learned. It is that of `keypointgan-faces`, whose card gives the credit \
+and the terms of its data: FairFace and the Face Research Lab London Set under CC BY 4.0, and rooms \
+of GMDCSA24 under the MIT licence."""
 
 
 def animate_drawing(model: zoo.Model, size: int, num_frames: int) -> list[list[Array]]:
@@ -66,6 +74,7 @@ def main() -> None:
     assert entry.folder is not None
     cfg, preview = load_config(entry.config), io.BytesIO()
     model = build_model(cfg).eval()
+    cfg, _ = load_initial_weights(model, cfg, Path(), zoo.initial_weights)
     image = np.hstack([frames[-1] for frames in animate_drawing(model, 192, 5)])
     Image.fromarray(image).save(preview, "PNG", optimize=True, pnginfo=png_metadata())
     zoo.save(

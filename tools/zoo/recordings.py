@@ -13,6 +13,7 @@ from typing import Any
 
 import numpy as np
 from gesture_clips import write_gestures
+from head_data import prepare_cats, prepare_faces, prepare_speakers
 from numpy.typing import NDArray
 
 from components.data.formats import detect_format
@@ -101,8 +102,55 @@ MOCAP = Recording(
     'EIA-0196217." The terms of CC-BY-4.0 are at '
     "<https://creativecommons.org/licenses/by/4.0/>.",
 )
+BY = "The terms of CC BY 4.0 are at <https://creativecommons.org/licenses/by/4.0/>."
+FACE_CREDIT = (
+    "FairFace (Karkkainen and Joo, WACV 2021), the Face Research Lab London Set (DeBruine and "
+    "Jones, 2017, doi:10.6084/m9.figshare.5047666.v5) and rooms of GMDCSA24 (Alam et al. 2024)"
+)
+FACE_SOURCE = (
+    "2,600 adults of github.com/joojs/fairface; github.com/debruine/webmorphR.stim at "
+    "fa8b78fda2d6; and github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos, "
+    "23 clips at 5abac7693229"
+)
 # by the folder that configs expect below data/
 RECORDINGS = {
+    "fairface": Recording(
+        folder="faces_fairface",
+        source=f"{FACE_SOURCE}. Any unpaired poses are drawn from the ICT Face Model Light (Li et "
+        "al., CVPR 2020), github.com/ICT-VGL/ICT-FaceKit at da5f95a607f5",
+        licence="CC BY 4.0 for both sets of faces, and MIT for the rooms and the 3D face",
+        credit=FACE_CREDIT,
+        prepare=prepare_faces,
+        other_notices=("people_falls/LICENSE.txt", "face_prior_ict/LICENSE"),
+        terms=f"{BY} FairFace's photographs are from Flickr, and the consent of those whom they "
+        "show is not documented.",
+    ),
+    "oxford_cats": Recording(
+        folder="cats_oxford",
+        source="2,310 heads of robots.ox.ac.uk/~vgg/data/pets; 754 shapes of "
+        "github.com/prinik/AwA-Pose at 7ba27c70dca4; 2,600 adults of github.com/joojs/fairface; "
+        "and 23 clips of github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos",
+        licence="CC BY-SA 4.0 for the cats, CC BY 4.0 for the faces, and MIT for the others",
+        credit="the cats of Oxford-IIIT Pet (Parkhi, Vedaldi, Zisserman and Jawahar, CVPR 2012), "
+        "the shapes that AwA-Pose's annotators labelled (Banik, Li and Dong, 2021) and, as what is "
+        "no cat, FairFace (Karkkainen and Joo, WACV 2021) and rooms of GMDCSA24 (Alam et al. 2024)",
+        prepare=prepare_cats,
+        other_notices=("people_falls/LICENSE.txt", "cat_prior_awa/LICENSE.txt"),
+        terms="So these weights, and any that you derive from them, are under "
+        "<https://creativecommons.org/licenses/by-sa/4.0/>. That licence was read in copies of "
+        "the data set's page. A file in its archive says that it is for research only, and the "
+        f"photographers keep their copyright. {BY}",
+    ),
+    "grid": Recording(
+        folder="talking_heads_grid",
+        source=f"30 clips of 16 speakers of doi:10.5281/zenodo.3625687; {FACE_SOURCE}",
+        licence="CC BY 4.0 for the speakers and the faces, and MIT for the rooms",
+        credit="the GRID corpus (Cooke, Barker, Cunningham and Shao, 2006) and, for the finder, "
+        f"{FACE_CREDIT}",
+        prepare=prepare_speakers,
+        other_notices=("people_falls/LICENSE.txt",),
+        terms=f"{BY} GRID's licence was read in a copy of its page.",
+    ),
     "mocap": MOCAP,
     "motion": replace(
         MOCAP,

@@ -83,6 +83,19 @@ def find_entry(name: str) -> Entry:
     )
 
 
+def find_entry_of_config(config: str, architecture: str) -> Entry | None:
+    """Return the entry whose data and paper a model has that was trained by a config, if any.
+
+    Args:
+        config: the name of the config, with or without its suffix.
+        architecture: the model's pipeline. A bundled model has its credits only for its own.
+    """
+    stem = config.removesuffix(".py").replace("-", "_")
+    entries = [e for e in all_entries().values() if e.config and e.config.stem == stem]
+    entries = [e for e in entries if e.folder is None or e.architecture == architecture]
+    return min(entries, key=lambda entry: entry.name != stem.replace("_", "-"), default=None)
+
+
 def is_known(name: str) -> bool:
     """Return whether ``name`` is that of an entry."""
     return name in all_entries()

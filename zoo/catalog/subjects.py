@@ -22,7 +22,10 @@ SYNONYMS = {
 ANIMALS = frozenset({"rodents", "insects", "worms", "birds", "cats"})
 # subject -> the datasets that show it, but have none of its words in their names
 DATASETS = {
-    "faces": ("300w", "celeba", "mtfl", "multi-pie", "uva-nemo", "voxceleb1", "voxceleb2"),
+    "faces": (
+        *("300w", "celeba", "fairface", "grid", "mtfl", "multi-pie", "uva-nemo"),
+        *("voxceleb1", "voxceleb2"),
+    ),
     "people": (
         *("bbc-pose", "deepfashion", "fashion", "figures", "human36m", "jhmdb", "kth", "lsp"),
         *("mpi-inf-3dhp", "penn-action", "taichi", "taichi-hd"),
@@ -36,6 +39,10 @@ DATASETS = {
 STAND_INS = {
     "bbc-pose": ("factorized-people", "keypointgan-upper-body"),
     "kth": ("forecast-people",),
+    "300w": ("keypointgan-faces",),
+    "cat-head": ("keypointgan-cats",),
+    "celeba": ("factorized-faces",),
+    "voxceleb1": ("fomm-faces-flow",),
 }
 # task -> the papers' words for it
 TASK_WORDS = {

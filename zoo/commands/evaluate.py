@@ -96,7 +96,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--judge",
         metavar="MODEL",
-        help="finds named points for --clip; default: named-person-v2; for faces: flow-portraits",
+        help="finds named points for --clip; default: named-person-v2; faces: keypointgan-faces",
     )
     parser.add_argument("--table", metavar="PAPER:N", help="also print this table of a paper")
     add_shared(parser, "--cfg-options")

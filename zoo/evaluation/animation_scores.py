@@ -71,7 +71,7 @@ def score_animation(
     if not values[:, -1].count():
         raise ValueError(
             f"{judge} finds no point in '{clip}'. Give --judge a model of its subject, such as "
-            "flow-portraits for faces or named-rodent-v2 for mice."
+            "keypointgan-faces for faces or named-rodent-v2 for mice."
         )
     if values[:, 0, 1].min() > MAX_FRAME_L1:
         notes.append(Finding("picture_is_no_frame", NO_FRAME, path=picture, clip=clip))

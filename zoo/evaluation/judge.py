@@ -64,7 +64,7 @@ class Judge:
         if model.keypoints["semantics"] != "annotated":
             raise ConfigError(
                 f"{self._ref} cannot judge, since its landmarks have no names. Give a model such "
-                "as named-person-v2, or flow-portraits for faces."
+                "as named-person-v2, or keypointgan-faces for faces."
             )
         return model
 

@@ -15,6 +15,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.recording import Recording
 from components.data.media.resize import cut_window
 from components.data.tracking.motion.windows import MIN_SIDE, window_around
+from components.pipelines.heads import Heads
 from components.rendering.animation import Rendering
 from components.rendering.methods import find_layer_names, finds_subject
 from registry.contract import need
@@ -148,7 +149,8 @@ def _iter_cropped_views(recording: PreparedRecording) -> Iterator[View]:
 def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: int) -> Masks:
     """Let the model draw each frame in its own pose, and keep the mask."""
     assert tracks.sizes is not None
-    rendering = Rendering(model)
+    drawer = model.image_pipeline if isinstance(model, Heads) else model  # the views are crops
+    rendering = Rendering(drawer)
     spool = MaskSpool()
     keys = np.full(tracks.xy.shape[:2], ABSENT)
     views = _iter_views(model, recording, tracks)
@@ -158,7 +160,7 @@ def _draw_masks(model: Model, recording: Recording, tracks: Tracks, batch_size: 
         images = torch.from_numpy(np.stack(pixels)).movedim(-1, 1) / WHITE
         images = images.to(next(model.parameters()))
         landmarks = need(rendering.predict(images), "landmarks")
-        if finds_subject(model):  # its renderer would search the crops again
+        if finds_subject(drawer):  # its renderer would search the crops again
             masks = need(landmarks, "extra.mask")
         else:
             masks = need(rendering.renderer(images)(landmarks), "layers.mask")

@@ -30,11 +30,13 @@ class Noun(NamedTuple):
     many: str
 
 
-PERSON, ANIMAL = Noun("person", "people"), Noun("animal", "animals")
+PERSON, FACE, ANIMAL = Noun("person", "people"), Noun("face", "faces"), Noun("animal", "animals")
 
 
 def noun_of(model: Model) -> Noun:
-    """Return ``PERSON`` if a model has both shoulders and wrists, else ``ANIMAL``."""
+    """Return ``FACE`` if a model's detector says so, ``PERSON`` if it has arms, else ``ANIMAL``."""
+    if getattr(model.instance_detector, "noun", None) == FACE.one:
+        return FACE
     return PERSON if set(ARMS) <= set(model.keypoints["names"]) else ANIMAL
 
 

@@ -70,7 +70,7 @@ from zoo.inference.crops.cropping import Cropping, has_learned_crops
 from zoo.inference.crops.prepared import PreparedRecording
 from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.identities import Followed, GivenIdentities
-from zoo.inference.people import PERSON, noun_of
+from zoo.inference.people import ANIMAL, noun_of
 from zoo.inference.search import (
     Search,
     choose_pose_search,
@@ -317,7 +317,7 @@ class Predictor:
         if is_video and num_frames and thresholds.zoom_frame_interval > 1:
             num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [], is_video)
-        films_people = is_video and look_ahead and self.noun is PERSON
+        films_people = is_video and look_ahead and self.noun is not ANIMAL
         chain = Chain(detection, pose, zoom=zoom, flow_interval=interval, films_people=films_people)
         return with_shortcuts(chain, is_video and look_ahead)
 

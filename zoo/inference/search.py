@@ -29,6 +29,11 @@ from zoo.inference.diagnostics import Diagnostics
 from zoo.inference.people import PERSON, find_turn, noun_of
 from zoo.models.model import Model
 
+NO_HEAD = (
+    "{name}: no {noun} was found. Its head must be upright, look roughly ahead, and be at least a "
+    "twentieth as wide as the picture."
+)
+
 
 @dataclass
 class Search:
@@ -58,6 +63,8 @@ class Search:
         noun = noun_of(self.chain.pose.model)
         if not len(estimates.scores) and self.chain.detection.is_top_down:
             message = "{name}: no {noun} was found. If it shows one, it needs labels."
+            if head := getattr(self.chain.pose.model.instance_detector, "noun", None):
+                noun, message = noun._replace(one=head), NO_HEAD
             if noun is PERSON:
                 message += " The bundled models often miss people whose chest is not in the frame."
             write_line(Finding("nothing_found", message, "info", name=name, noun=noun.one))

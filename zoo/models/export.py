@@ -17,6 +17,7 @@ import torch
 from torch import Tensor, nn
 
 from components.pipelines.articulated import Articulated
+from components.pipelines.heads import Heads
 from components.pipelines.student import Student
 from registry.errors import did_you_mean, prefix_errors
 from registry.framing import has_same_geometry, summarize
@@ -145,10 +146,10 @@ def export(
             f"{type(model).__name__} searches each image step by step, which an exported graph "
             "cannot hold. Use it from Python."
         )
-    if part == "renderer" and isinstance(model, Articulated):
+    if part == "renderer" and isinstance(model, (Articulated, Heads)):
         raise ExportError(
-            f"{type(model).__name__} searches a picture for its person before it draws, which an "
-            "exported graph cannot hold. Draw from Python, or export only the detector."
+            f"{type(model).__name__} searches a picture for its subject before it draws, which "
+            "an exported graph cannot hold. Draw from Python, or export only the detector."
         )
     size = _get_image_size(model, images)
     test_images = _generate_images(size) if images is None else images.detach().float().cpu()

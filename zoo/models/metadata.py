@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
+from components.data.formats.pts import FACE_GROUPS, FACE_NAMES
 from registry.build import build, get_slot, is_component, is_setting, resolve
 from registry.composition.published import training_only_arguments
 from registry.config.edits import walk
@@ -207,7 +208,7 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
     Landmarks that learned from annotated images or poses have the names that the config states, or
     else those of the annotation, if its dataset is available. Discovered ones are numbered. Limbs
     are those of the model, fixed or learned. If a compositor masks out a background, all landmarks
-    belong to the foreground.
+    belong to the foreground. The 68 points of a face also have groups for the chin and the lips.
 
     Args:
         model: the pipeline.
@@ -232,6 +233,8 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
     flip_pairs = next((pairs for pairs in candidates if pairs), ())
     if len(names) != count:
         names = tuple(f"{'fg' if groups else 'kp'}{k:02d}" for k in range(count))
+    if names == FACE_NAMES:
+        groups |= {name: list(members) for name, members in FACE_GROUPS.items()}
     return {
         "count": count,
         "names": list(names),

@@ -213,7 +213,7 @@ def write_edit(
         editor: one that has opened the image, after ``out`` was claimed.
         image: the file of that image.
         moves: a landmark's index or name -> (x, y) by which it moves, in pixels of the image.
-            The start of several names moves them all, as ``left_ear`` does ``left_ear_1``.
+            A group of the model moves as one, and so do all names that begin with ``left_ear``.
         out: the PNG file; it has the size of the image if the model has a ``working_size``, and
             else the model's resolution and the aspect ratio of what it sees of the image.
         layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
@@ -230,7 +230,7 @@ def write_edit(
     pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     names = list(editor.model.keypoints["names"])
     for landmark, offset in moves.items():
-        indices = _select_landmarks(landmark, names)
+        indices = _select_landmarks(landmark, names, editor.model.keypoints.get("groups", {}))
         if not (shown := [index for index in indices if editor.find_shown(0)[index]]):
             name = landmark if isinstance(landmark, str) else names[landmark]
             raise ValueError(f"--move: '{image}' does not show {name}. Move another one.")
@@ -241,15 +241,19 @@ def write_edit(
     return landmarks
 
 
-def _select_landmarks(landmark: int | str, names: Sequence[str]) -> list[int]:
-    """Return the indices that a number, a name, or the first words of several names mean."""
+def _select_landmarks(
+    landmark: int | str, names: Sequence[str], groups: Mapping[str, Sequence[int]]
+) -> list[int]:
+    """Return the indices that a number, a name, a group or the first words of names mean."""
     if not isinstance(landmark, str):
         if not 0 <= landmark < len(names):
             raise ValueError(f"--move: landmarks are 0 to {len(names) - 1}, not {landmark}.")
         return [landmark]
     if landmark in names:
         return [names.index(landmark)]
+    if landmark in groups:
+        return list(groups[landmark])
     if indices := [index for index, name in enumerate(names) if name.startswith(f"{landmark}_")]:
         return indices
-    stems = ", ".join(dict.fromkeys(re.sub(r"_\d+$", "", name) for name in names))
+    stems = ", ".join(dict.fromkeys(re.sub(r"_\d+$", "", name) for name in (*names, *groups)))
     raise ValueError(f"--move: no landmark is called '{landmark}'. Give one of {stems}.")

@@ -1,4 +1,4 @@
-"""Train a recipe that has data: its parts by their configs, and then its calibration."""
+"""Train a recipe that has data: its parts by their configs, and then any calibration."""
 
 import json
 from collections.abc import Mapping
@@ -53,7 +53,10 @@ def train_recipe(
     launcher: str = "none",
     name: str | None = None,
 ) -> list[dict[str, Any]]:
-    """Train the parts of a recipe beside ``work_dir``, and write their ensemble there as a run.
+    """Train the parts of a recipe beside ``work_dir``, and write the whole model there as a run.
+
+    The run gets the history of the part that ``train.init`` names first, or of an ensemble's
+    ``encoder``. An ensemble's scores are also calibrated.
 
     The arguments are as for :func:`registry.training.runner.train`; ``name`` is for the record.
 
@@ -65,11 +68,13 @@ def train_recipe(
         Interrupted: Ctrl-C; ``resume="auto"`` goes on.
     """
     cfg = load_config(recipe)
-    pixels = init_from.split_reference(cfg["train"]["init"].get("encoder", ""))[0]
-    if cfg["model"]["type"] != "pipelines/ensemble" or pixels not in cfg.get("origins", {}):
+    init = cfg["train"]["init"]
+    part = "encoder" if _is_ensemble(cfg) else next(iter(init), "PART")
+    main = init_from.split_reference(init.get(part, ""))[0]
+    if main not in cfg.get("origins", {}):
         raise ConfigError(
-            "train: a config with only train.init is a recipe, which needs a pipelines/ensemble "
-            "and a config in train.init.encoder. For any other model, add train.iterations."
+            "train: a config with only train.init is a recipe, which needs a config in "
+            f"train.init.{part}. For any other model, add train.iterations."
         )
     if resume not in (None, "auto"):
         raise ConfigError("--resume: each part of a recipe has its own checkpoint. Name none.")
@@ -87,10 +92,14 @@ def train_recipe(
                 return []
             if not is_finished:
                 provenance.update_record(work_dir, command="train", recipe=None)
-                pixel_run = find_init_dirs(cfg, work_dir.parent)[pixels]
-                _assemble(deepcopy(dict(cfg)), pixel_run, work_dir, name)
+                main_run = find_init_dirs(cfg, work_dir.parent)[main]
+                _assemble(deepcopy(dict(cfg)), main_run, work_dir, name)
                 provenance.update_record(work_dir, recipe=cfg)
             return _score(work_dir)
+
+
+def _is_ensemble(cfg: Mapping[str, Any]) -> bool:
+    return bool(cfg["model"]["type"] == "pipelines/ensemble")
 
 
 def _settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
@@ -98,7 +107,7 @@ def _settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path, name: str | None = None) -> None:
-    """Write the run of a config with an empty ``train.init``, whose parts need no training.
+    """Write the run of a config whose parts need no training, or have trained weights to take.
 
     Raises:
         ConfigError: a part has parameters to train, or the folder holds a run that was trained.
@@ -109,6 +118,7 @@ def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path, name: str | None =
             f"train: this config trains nothing, so model.{untrained[0]} would stay as it was "
             "initialised. Use parts that are pretrained and frozen, or add train.iterations."
         )
+    cfg, _ = load_initial_weights(model, cfg, work_dir.parent, initial_weights)
     with training_context(work_dir, "none", "cpu"):
         provenance.check_owner(work_dir, "train", "--work-dir")
         if (last := work_dir / "last.pth").is_file() and checkpoint.load(last)["iteration"]:
@@ -126,7 +136,7 @@ def _try_recipe(cfg: Mapping[str, Any], work_dir: Path) -> list[Stage]:
     try:
         stages = list_stages(Stage(cfg, work_dir, work_dir.parent))
         crops = LazyDatasets(parse_section(cfg, "data"))("train")
-        if crops is None or not crops.keypoint_names:
+        if _is_ensemble(cfg) and (crops is None or not crops.keypoint_names):
             raise ConfigError("data.train: a recipe needs labelled crops to calibrate its scores.")
         if cfg.get("presence_frames"):
             read_coco(Path(cfg["presence_frames"]))
@@ -139,18 +149,19 @@ def _try_recipe(cfg: Mapping[str, Any], work_dir: Path) -> list[Stage]:
     return stages
 
 
-def _assemble(cfg: dict[str, Any], pixel_run: Path, work_dir: Path, name: str | None) -> None:
+def _assemble(cfg: dict[str, Any], main_run: Path, work_dir: Path, name: str | None) -> None:
     """Write the run of a recipe whose parts are trained, with all that is calibrated in it."""
     model = build_model(cfg)
     cfg, _ = load_initial_weights(model, cfg, work_dir.parent, initial_weights)
-    crops = LazyDatasets(parse_section(cfg, "data"))("train")
-    cfg["keypoint_names"] = list(cfg.get("keypoint_names") or crops.keypoint_names)
-    cfg["model"]["calibration"] = _calibrate_scores(model.eval().to(select_device()), crops)
-    assemble_run(model.cpu(), cfg, pixel_run, work_dir, name)
+    if _is_ensemble(cfg):
+        crops = LazyDatasets(parse_section(cfg, "data"))("train")
+        cfg["keypoint_names"] = list(cfg.get("keypoint_names") or crops.keypoint_names)
+        cfg["model"]["calibration"] = _calibrate_scores(model.eval().to(select_device()), crops)
+    assemble_run(model.cpu(), cfg, main_run, work_dir, name)
     if file := cfg.get("presence_frames"):
         presence = {"min_presence": _calibrate_presence(work_dir, Path(file))}
         cfg["model"][THRESHOLDS_KEY] = (cfg["model"].get(THRESHOLDS_KEY) or {}) | presence
-        assemble_run(model, cfg, pixel_run, work_dir, name)
+        assemble_run(model, cfg, main_run, work_dir, name)
 
 
 def _calibrate_scores(model: Ensemble, crops: Any) -> list[float]:

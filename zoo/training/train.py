@@ -140,7 +140,7 @@ def train(
         if rehearse:
             clips = os.fspath(rehearse) if isinstance(rehearse, (str, os.PathLike)) else None
             result = _rehearse(cfg, clips, folder, start, launcher)
-        elif is_recipe(cfg) and ("data" in cfg or not cfg["train"]["init"]):
+        elif is_recipe(cfg) and ("data" in cfg or not cfg.get("origins")):
             result = _run_recipe(cfg, folder, start, launcher)
         else:
             init_distributed(launcher)  # all processes must choose the same config
@@ -243,7 +243,7 @@ def _run_recipe(
     rows = train_recipe(cfg, folder, resume=resume, launcher=launcher, name=name)
     if get_rank():
         return TrainResult(folder)
-    lines = [f"{folder}: its parts are joined and calibrated", "", *summarize_results(rows)]
+    lines = [f"{folder}: its parts are joined", "", *summarize_results(rows)]
     return TrainResult(
         folder,
         scores=Scores(rows),

@@ -34,6 +34,11 @@ FACE_EDGES = tuple(
     for first, last, closed in _LINES.values()
     for pair in (*((j, j + 1) for j in range(first, last)), *(((last, first),) if closed else ()))
 )
+FACE_GROUPS = {  # parts that are no whole line
+    "chin": tuple(range(5, 12)),
+    "upper_lip": (*range(49, 54), 61, 62, 63),
+    "lower_lip": (*range(55, 60), 65, 66, 67),
+}
 FACE_FLIPS = (
     *((j, 16 - j) for j in range(8)),
     *((j, 43 - j) for j in range(17, 22)),

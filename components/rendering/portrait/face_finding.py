@@ -32,8 +32,8 @@ MAX_AREA_IN_GROUP = 0.25  # of an image; a larger face window makes it a portrai
 COVER_GREY = 0.5
 OTHER_FACES = "has_other_faces"  # (B,) in the extra of landmarks
 NO_FACE = (
-    "no face was found in {}. It must show one that is upright, looks roughly ahead, and is at "
-    "least a tenth as high as the longer side. Crop it closer if it does."
+    "no face was found in {}. It must show one that is upright and looks roughly ahead. Crop it "
+    "closer if it does."
 )
 
 Region = Callable[[int, Tensor], Tensor]  # such as `mouth_weights`

@@ -103,9 +103,13 @@ def read_history(
         scores = read_scores(work_dir / "metrics.json")
     rows, date = scores or ((), datetime.now(UTC))
     record = read_run_record(saved, work_dir)
-    entries = index.all_entries()
-    names = (n.replace("_", "-") for n in (name, record.config or "", work_dir.resolve().name))
-    entry = next(filter(None, map(entries.get, names)), None)
+    named, kind = index.all_entries().get(name.replace("_", "-")), cfg["model"]["type"]
+    if named is not None and named.folder is not None and named.architecture != kind:
+        named = None
+    configs = (record.config or "", work_dir.resolve().name)
+    entry = next(
+        filter(None, (named, *(index.find_entry_of_config(c, kind) for c in configs))), None
+    )
     config = entry.config if entry is not None else None
     words = find_public_words(cfg, get_architecture(cfg), cfg.get("keypoint_names"))
     overrides = _find_overrides(cfg, config, words) if config is not None else None
@@ -400,8 +404,9 @@ def inherit_history(model: nn.Module, stored: Weights, name: str, repo_id: str |
         history, original = _read_run(model, model._weights_file, name, repo_id)
     else:
         history, original = _read_package(model, model.package, model._weights_file.parent)
-    credits = find_credits(model.entry.name, history.training)
-    if credits != find_credits(name, history.training):
+    kind = model.entry.architecture
+    credits = find_credits(model.entry.name, kind, history.training)
+    if credits != find_credits(name, kind, history.training):
         history = replace(history, training=history.training | credits)
     state = model.state_dict()
     keys = stored.keys() & original.keys()

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from zoo.catalog.entry import Entry
-from zoo.catalog.index import all_entries
+from zoo.catalog.index import all_entries, find_entry_of_config
 from zoo.catalog.overview import get_crop_scale, has_detector
 from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
@@ -82,6 +82,11 @@ model.bottleneck(drawn).xy  # read back from the drawing: (1, {count}, 2)
 frames = torch.zeros(1, 20, 3, 120, 160)  # yours: consecutive, RGB in [0, 1], any size
 model.forecast(frames, 10, fps=30)  # (1, 10, 3, 120, 160) in [0, 1]
 """,
+    "pipelines/heads": """\
+image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
+tracks = zoo.predict(model, image)
+tracks.xy  # (1, N, {count}, 2): frames, heads, landmarks, and x and y in pixels of the image
+""",
     "pipelines/portrait": """\
 picture = draw_face(256, skin=(120, 80, 60))  # yours: RGB, any size
 frames = [draw_face(256, mouth=t / 4) for t in range(5)]  # yours: a clip of someone who speaks
@@ -89,6 +94,7 @@ source, driving = model.preprocess(picture).images[0], model.preprocess(frames).
 model.transfer(source, driving)  # (5, 3, 256, 256) in [0, 1]; tensors may have any size
 """,
 }
+USAGE_EXAMPLES["pipelines/head_forecast"] = USAGE_EXAMPLES["pipelines/heads"]
 USAGE_IMPORTS = {
     "pipelines/portrait": (
         "import zoo\nfrom components.data.synthetic.face_drawing import draw_face"
@@ -146,8 +152,9 @@ def render_card(
     entry = all_entries().get(name)
     if folder and entry and entry.folder and folder.resolve() == entry.folder.resolve():
         reference = name
-    entry = _find_entry(name, config["training"])
-    about = dict.fromkeys(CREDIT_KEYS, "") | find_credits(name, config["training"])
+    architecture = config["architecture"]["type"]
+    entry = _find_entry(name, architecture, config["training"])
+    about = dict.fromkeys(CREDIT_KEYS, "") | find_credits(name, architecture, config["training"])
     weights_terms = escape(license_fields.get("license_name") or license)
     weights_terms += ", see `LICENSE`." if license == "other" else "."
     # the catalogue speaks to whoever trains, and a card to whoever downloads
@@ -176,18 +183,19 @@ def render_card(
     return f"---\n{render_front_matter(config, results, license_fields)}---\n\n{body}\n"
 
 
-def find_credits(name: str, training: Mapping[str, Any]) -> dict[str, str]:
+def find_credits(name: str, architecture: str, training: Mapping[str, Any]) -> dict[str, str]:
     """Return those `CREDIT_KEYS` that a package's ``training`` states, or else its entry."""
-    entry = _find_entry(name, training)
+    entry = _find_entry(name, architecture, training)
     values = {key: training.get(key) or getattr(entry, key, "") for key in CREDIT_KEYS}
     return {key: str(value) for key, value in values.items() if value}
 
 
-def _find_entry(name: str, training: Mapping[str, Any]) -> Entry | None:
+def _find_entry(name: str, architecture: str, training: Mapping[str, Any]) -> Entry | None:
     """Return the entry of a package's name, or else that of its config."""
-    entries = all_entries()
-    config_name = str(training.get("config") or "").removesuffix(".py")
-    return entries.get(name) or entries.get(config_name.replace("_", "-"))
+    entry = all_entries().get(name)
+    if entry is not None and (entry.folder is None or entry.architecture == architecture):
+        return entry
+    return find_entry_of_config(str(training.get("config") or ""), architecture)
 
 
 def get_repo_id(text: str) -> str | None:
@@ -329,6 +337,14 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
     if pipeline == "pipelines/pose_forecast":
         text = "finds the main person in whole frames, and continues their clip"
         return advise(text, ["forecast {} clip.mp4 --out next.mp4"])
+    if pipeline == "pipelines/heads":
+        text = "finds heads in photographs and clips, and draws one in the pose of another"
+        swap = "swap {} photo.jpg other.jpg --out swapped.png"
+        return advise(text, [predict, swap], "one head")
+    if pipeline == "pipelines/head_forecast":
+        text = "moves the head of a photograph, as a clip shows it or by itself"
+        animate = "animate {} photo.jpg clip.mp4 --out moved.mp4"
+        return advise(text, [animate, "forecast {} photo.jpg --out next.mp4"], "one head")
     if pipeline == "pipelines/articulated":
         text = "draws the person of a photograph in the poses of a clip. It also tracks the joints"
         animate = "animate {} photo.jpg clip.mp4 --out moved.mp4"
