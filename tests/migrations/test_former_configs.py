@@ -34,3 +34,10 @@ def test_a_model_from_before_a_correction_gets_the_data_that_it_has_learned():
     assert config_of_model(file, STORED["dve_celeba"]["model"]) == file
     assert load_config(config_of_model(file, former["model"]))["data"] == former["data"]
     assert former["data"] != STORED["dve_celeba"]["data"]
+
+
+@pytest.mark.slow
+def test_a_model_of_the_former_keypointgan_faces_is_scored_on_its_own_data():
+    file, stored = SHIPPED_CONFIG_DIR / "keypointgan_faces.py", STORED["keypointgan_faces"]
+    assert load_config(config_of_model(file, stored["model"]))["data"] == stored["data"]
+    assert config_of_model(file, {"type": "pipelines/heads"}) == file

@@ -8,6 +8,7 @@ import json
 import math
 import re
 from functools import reduce
+from itertools import product
 from operator import getitem
 
 import cv2
@@ -80,6 +81,7 @@ RECIPES = (
     *("flow_portraits", "named_ensemble_v2", "named_student"),
     *("person_labeller", "named_person", "named_person_v2"),
     *("rodent_labeller", "named_rodent", "named_rodent_v2"),
+    *("keypointgan_faces", "keypointgan_cats", "factorized_faces", "fomm_faces_flow_grid"),
 )
 # Each goes on from a config that is trained here, with other data and rates.
 LATER_STAGES = {
@@ -170,6 +172,14 @@ def own_data(name, root, release):
     elif name == "gestures":  # as tools/zoo/gesture_clips.py writes them
         write_clips_with_prior(root, joints=13)
         (root / "train").rename(root / "clips")
+    elif name in ("fairface", "oxford_cats"):  # as tools/zoo/head_data.py writes them
+        write_heads(root, 68 if name == "fairface" else 9)
+        (root / "celeba").symlink_to(release("celeba"))
+        own_data("instances", root / "scenes", release)
+    elif name == "grid":
+        for split, t in product(("train", "test"), range(34)):
+            (root / split / "a").mkdir(parents=True, exist_ok=True)
+            cv2.imwrite(str(root / split / f"a/{t}.png"), deeplabcut.scene(t))
     elif name == "instances":
         root.mkdir()
         cv2.imwrite(str(root / "a.png"), deeplabcut.scene(0))
@@ -191,6 +201,23 @@ def own_data(name, root, release):
         table.write_text("\n".join([f"file,{names}", *rows]))
         reader = Video(raw=str(frames.parent), annotations=str(table))
         prepare(reader, root, origin={"reader": "video"}, image_size=64)
+
+
+def write_heads(root, num_points):
+    """Crops of 200 pixels with a disc in each, labels for the scored ones, and unpaired poses."""
+    rng = np.random.default_rng(0)
+    head = ",".join(["file", *(f"p{k}_{axis}" for k in range(num_points) for axis in "xy")])
+    for split in ("train", "val", "test", "poses"):
+        (root / split).mkdir(parents=True)
+        rows = [head]
+        for number in range(6):
+            image = rng.integers(40, size=(200, 200, 3), dtype=np.uint8)
+            cv2.circle(image, (95 + 2 * number, 100), 50, (120, 150, 200), -1)
+            cv2.imwrite(str(root / split / f"{number}.jpg"), image)
+            rows.append(
+                ",".join([f"{number}.jpg", *map(str, rng.uniform(40, 160, 2 * num_points))])
+            )
+        (root / f"{split}.csv").write_text("\n".join(rows))
 
 
 def write_clips_with_prior(root, joints=12):
@@ -386,14 +413,15 @@ def check_what_it_starts_from_fits(cfg):
             assert stored["type"] == cfg["model"][part]["type"]
             continue
         first = config(name)
-        if part != "teacher":  # whose landmarks a prior may name afterwards
+        if part not in ("teacher", "instance_detector"):  # a prior may name landmarks afterwards
             assert first["data"].get("prior") == cfg.get("data", {}).get("prior")
         if "pipeline" in (part, source):  # the whole of it
             assert first["model"] == (cfg["model"] if part == "pipeline" else cfg["model"][part])
         else:
             own = reduce(getitem, part.split("."), cfg["model"])
-            # this one only tells `predict` how to search
-            assert first["model"][source or part] == {k: own[k] for k in own if k != "any_size"}
+            # these only tell `predict` how to search and crop
+            learned = {k: own[k] for k in own if k not in ("any_size", "margin")}
+            assert first["model"][source or part] == learned
             drawn = [model.get("rasterizer") for model in (first["model"], cfg["model"])]
             # an encoder reads images, not drawings
             assert drawn[0] == drawn[1] or None in drawn or part == "encoder"

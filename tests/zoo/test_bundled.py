@@ -38,10 +38,11 @@ def test_they_are_there_and_small():
         *("factorized-puppets", "fomm-puppets", "forecast-puppets", "keypointgan-puppets"),
         *("factorized-people", "forecast-people", "flow-portraits", "keypointgan-upper-body"),
         *("named-person-v2", "named-rodent-v2"),
+        *("keypointgan-faces", "keypointgan-cats", "factorized-faces", "fomm-faces-flow"),
     }
     folders = [all_entries()[name].folder for name in NAMES]
     sizes = [file.stat().st_size for folder in folders for file in folder.rglob("*.*")]
-    assert sum(sizes) <= 34_000_000
+    assert sum(sizes) <= 45_000_000
     assert zoo.names(pretrained=True) == sorted(NAMES)
 
 
@@ -60,8 +61,9 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
     cfg = load_config(
         reported.entry.config.with_name(training["config"]), training.get("overrides")
     )
-    if "iterations" not in cfg["train"]:  # a recipe has the steps of its network on the pixels
-        cfg["train"] = cfg["origins"][cfg["train"]["init"]["encoder"]]["train"]
+    if "iterations" not in cfg["train"]:  # a recipe has the steps of its first network
+        first, *_ = cfg["train"]["init"].values()
+        cfg["train"] = cfg["origins"][first.partition(":")[0]]["train"]
     last = training["selection"] == "last"  # else the best on the validation set
     # this config has been shortened since the commit that the card names
     iterations = 2400 if name == "keypointgan-puppets" else cfg["train"]["iterations"]
@@ -74,7 +76,7 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
         assert "untrained" in result["baselines"]
         low, high = result["interval"]
         assert low <= result["value"] <= high
-    assert reported.entry.license == "apache-2.0"
+    assert reported.entry.license == ("cc-by-sa-4.0" if "cats" in name else "apache-2.0")
     model = zoo.load(name)
     assert sum(value.numel() for value in model.parameters()) == reported.parameters
     assert reported.flops > 1e6

@@ -69,9 +69,9 @@ class BundledEntry:
 
 
 NOT_FOR = (
-    "**It is not for** identifying or watching anyone, or for showing anyone in a way to which they "
-    "have not consented. FairFace is balanced over seven groups of origin, but how fair the model "
-    "is to each was not measured, and it has seen no child."
+    "**It is not for** identifying or watching anyone, or for showing anyone in a way to which "
+    "they have not consented. FairFace is balanced over seven groups of origin, but how fair the "
+    "model is to each was not measured, and it has seen no child."
 )
 KEYPOINTGAN_DESIGN = (
     "**It has learned from no picture with labelled points.** It has the two losses of "
@@ -93,8 +93,8 @@ FINDER_FAILURES = (
 ENTRIES = {
     "keypointgan-faces": BundledEntry(
         recording="fairface",
-        purpose="It finds the 68 points of iBUG on every face of a photograph or a clip. `swap` and "
-        "`edit` draw the paper's figures 9 and 10 with them, and `evaluate --judge "
+        purpose="It finds the 68 points of iBUG on every face of a photograph or a clip. `swap` "
+        "and `edit` draw the paper's figures 9 and 10 with them, and `evaluate --judge "
         f"keypointgan-faces` takes it as the judge of an animation.\n\n{KEYPOINTGAN_DESIGN}\n"
         f"- The points are kept to the principal components of the poses.\n\n{NOT_FOR}",
         split="Its points are learned from 2,000 faces of FairFace, which its authors had aligned "
@@ -117,7 +117,7 @@ ENTRIES = {
         split="Its points are learned from 2,000 of these heads, and from AwA's shapes without "
         "their pictures. Half of the boxes are by Oxford's annotators, and the others are "
         "model-labelled. AwA has one point at the base of an ear, so the offsets of CAT's two "
-        "corners, the place of the mouth and the size of the poses were chosen on 147 labelled "
+        "corners, the place of the mouth and the size of the poses were chosen on 154 labelled "
         "cats of CAT. The table under Results scores the others, in crops that their true points "
         "have placed.",
         failures=(
@@ -153,9 +153,9 @@ ENTRIES = {
     ),
     "fomm-faces-flow": BundledEntry(
         recording="grid",
-        purpose="It moves the face of a photograph as a clip shows it, or by itself with `forecast`. "
-        "`keypoint-zoo edit fomm-faces-flow photo.jpg --layer all --out parts.png` shows its part "
-        "maps.\n\n"
+        purpose="It moves the face of a photograph as a clip shows it, or by itself with "
+        "`forecast`. `keypoint-zoo edit fomm-faces-flow photo.jpg --layer all --out parts.png` "
+        "shows its part maps.\n\n"
         "**It has learned from no labelled point.** It has both losses of Lee et al.: near each "
         "landmark, the motion must be the optical flow, and the result must have the true frame's "
         "features. These parts differ from the paper:\n\n"

@@ -53,9 +53,9 @@ training images.
 
 ### Data
 
-Only its finder of faces has learned. It is that of `keypointgan-faces`, whose card gives the credit \
-and the terms of its data: FairFace and the Face Research Lab London Set under CC BY 4.0, and rooms \
-of GMDCSA24 under the MIT licence."""
+Only its finder of faces has learned. It is that of `keypointgan-faces`, whose card gives the \
+credit and the terms of its data: FairFace and the Face Research Lab London Set under CC BY 4.0, \
+and rooms of GMDCSA24 under the MIT licence."""
 
 
 def animate_drawing(model: zoo.Model, size: int, num_frames: int) -> list[list[Array]]:

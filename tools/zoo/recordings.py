@@ -83,9 +83,12 @@ def prepare_motion(raw: Path, out: Path) -> None:
     shutil.copyfile(raw / "motion.npz", out / "motion.npz")
 
 
-HOME_VIDEOS = (
+ROOMS = (
     "github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos, 23 clips at "
-    "5abac7693229; and github.com/intel-iot-devkit/sample-videos, "
+    "5abac7693229"
+)
+HOME_VIDEOS = (
+    f"{ROOMS}; and github.com/intel-iot-devkit/sample-videos, "
     "`one-by-one-person-detection.mp4` at 579788908228"
 )
 MOCAP = Recording(
@@ -109,8 +112,7 @@ FACE_CREDIT = (
 )
 FACE_SOURCE = (
     "2,600 adults of github.com/joojs/fairface; github.com/debruine/webmorphR.stim at "
-    "fa8b78fda2d6; and github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos, "
-    "23 clips at 5abac7693229"
+    f"fa8b78fda2d6; and {ROOMS}"
 )
 # by the folder that configs expect below data/
 RECORDINGS = {
@@ -129,7 +131,7 @@ RECORDINGS = {
         folder="cats_oxford",
         source="2,310 heads of robots.ox.ac.uk/~vgg/data/pets; 754 shapes of "
         "github.com/prinik/AwA-Pose at 7ba27c70dca4; 2,600 adults of github.com/joojs/fairface; "
-        "and 23 clips of github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos",
+        f"and {ROOMS}",
         licence="CC BY-SA 4.0 for the cats, CC BY 4.0 for the faces, and MIT for the others",
         credit="the cats of Oxford-IIIT Pet (Parkhi, Vedaldi, Zisserman and Jawahar, CVPR 2012), "
         "the shapes that AwA-Pose's annotators labelled (Banik, Li and Dong, 2021) and, as what is "

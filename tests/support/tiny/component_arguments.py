@@ -314,6 +314,10 @@ EXAMPLES = {
     ),
     "detectors/centernet": CENTERNET,
     "detectors/drawn_face": {},
+    "detectors/heads": dict(
+        proposer=dict(type="detectors/centernet", **CENTERNET),
+        encoder=dict(type="encoders/pretrained", **BACKBONE),
+    ),
     "detectors/auto": {},
     "detectors/features": dict(name="test_vit", weights="random", layers=(1,)),
     "detectors/mask_files": dict(folder="masks"),

@@ -23,7 +23,7 @@ from tests.support.platforms import posix_only
 from zoo.catalog import index
 from zoo.catalog import index_file as index_file_module
 from zoo.catalog.entry import Entry
-from zoo.catalog.index import find_entry, register_index
+from zoo.catalog.index import find_entry, find_entry_of_config, register_index
 from zoo.catalog.model_refs import Reference, parse_reference
 from zoo.catalog.overview import no_weights_message
 from zoo.cli import app as app_module
@@ -253,8 +253,9 @@ def test_repository_names_are_those_of_the_hub():
 
 
 def test_every_config_has_a_row_and_every_row_a_config():
-    variants = {name for name, row in OURS.items() if "config" in row}
-    assert {path.stem.replace("_", "-") for path in CONFIGS} == set(OURS) - variants
+    variants = {name for name, row in OURS.items() if "config" in row and "options" in row}
+    named = [row.get("config", name) for name, row in OURS.items() if name not in variants]
+    assert sorted(path.stem.replace("_", "-") for path in CONFIGS) == sorted(named)
     for name in variants:
         row = OURS[name]
         assert find_entry(name).config == find_entry(row["config"]).config
@@ -270,6 +271,13 @@ def test_every_config_has_a_row_and_every_row_a_config():
         assert find_entry(name).summary == row["summary"]
         assert str(count) in row["summary"]
     assert find_entry("factorized-bbc").config == ROOT / "configs/factorized_bbc.py"
+
+
+def test_a_run_on_ones_own_data_gets_no_credits_of_a_bundled_model():
+    assert find_entry_of_config("fomm_faces_flow.py", "pipelines/motion_transfer").dataset == "own"
+    assert find_entry_of_config("keypointgan_faces", "pipelines/heads").dataset == "fairface"
+    # a stored run of the config that had this name
+    assert find_entry_of_config("keypointgan_faces", "pipelines/reconstruction") is None
 
 
 def test_an_installed_package_has_its_configs_inside(tmp_path, monkeypatch):

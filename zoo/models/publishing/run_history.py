@@ -106,9 +106,10 @@ def read_history(
     named, kind = index.all_entries().get(name.replace("_", "-")), cfg["model"]["type"]
     if named is not None and named.folder is not None and named.architecture != kind:
         named = None
-    configs = (record.config or "", work_dir.resolve().name)
-    entry = next(
-        filter(None, (named, *(index.find_entry_of_config(c, kind) for c in configs))), None
+    entry = (
+        named
+        or index.find_entry_of_config(record.config or "", kind)
+        or index.find_entry_of_config(work_dir.resolve().name, kind)
     )
     config = entry.config if entry is not None else None
     words = find_public_words(cfg, get_architecture(cfg), cfg.get("keypoint_names"))
