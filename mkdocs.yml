@@ -54,6 +54,7 @@ nav:
   - Guides:
       - From Python: guides/python.md
       - People and rodents without labels: guides/people-and-rodents.md
+      - Faces and cats: guides/heads.md
       - Keypoints from a few labels: guides/keypoints-from-labels.md
       - Landmarks without labels: guides/own-video.md
       - Animation: guides/animation.md
@@ -74,6 +75,7 @@ nav:
       - Keypoints from labels: results/few-labels.md
       - Landmarks without labels: results/accuracy.md
       - People and rodents: results/people-and-rodents.md
+      - Faces and cats: results/heads.md
       - Animation: results/animation.md
       - Speed and memory: results/speed.md
   - Reference:

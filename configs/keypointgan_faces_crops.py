@@ -14,7 +14,7 @@ Replaced, as in keypointgan_frames.py:
 - The critic sees coordinates, not a drawing.
 Added:
 - The points must follow a known warp of the picture, since photographs have no second frame.
-- Each point must have one peak, and their mean must be that of the poses.
+- Each point must have one peak, and on average lie where it does in the poses.
 """
 
 image_size = 224
@@ -76,7 +76,7 @@ losses = dict(
     features=dict(type="losses/feature_reconstruction", background=1.0),
     adversarial=dict(type="losses/adversarial", weight=0.06),
     critic=dict(type="losses/critic"),
-    centre=dict(type="losses/prior_centre", weight=2.0, warmup=300),
+    mean=dict(type="losses/prior_mean", weight=10.0),
     concentration=dict(type="losses/concentration", weight=0.003),
     equivariance=dict(type="losses/equivariance_points", weight=2.0),
 )

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import torch
+from drawn_cat import draw_cat
 from make_portraits import animate_drawing
 from PIL import Image, ImageDraw, ImageFont
 from preview_clips import draw_person, draw_walker
@@ -30,6 +31,7 @@ from previews import (
     side_by_side,
     to_tensor,
 )
+from talking_face import iter_talking_face
 
 import zoo
 from components.data.synthetic.rodents.scenes import Scene
@@ -43,12 +45,25 @@ ROOT = Path(__file__).resolve().parents[2]
 PREVIEWS = ROOT / "docs/results/previews"
 INDEX = PREVIEWS / "index.json"  # by name: the caption of a picture, and the digest of the weights
 FACES, GESTURES, WALKERS = "drawn faces", "gesturing figures", "walking figures"
-GENERATORS = ("rodents", "figures", "puppets", FACES, GESTURES, WALKERS)
+CATS = "drawn cats"
+GENERATORS = ("rodents", "figures", "puppets", FACES, CATS, GESTURES, WALKERS)
 # the models that are not shown on the generator of their dataset
-SOURCES = {"flow-portraits": FACES, "keypointgan-upper-body": GESTURES, "forecast-people": WALKERS}
+SOURCES = {
+    **dict.fromkeys(("flow-portraits", "fomm-faces-flow"), FACES),
+    **dict.fromkeys(("keypointgan-faces", "factorized-faces"), FACES),
+    "keypointgan-cats": CATS,
+    "keypointgan-upper-body": GESTURES,
+    "forecast-people": WALKERS,
+}
 NUM_SEEN, NUM_FORECAST = 12, 24
 RODENT_LOOKS = (("black", "plain"), ("white", "dark"), ("brown", "bedding"))  # coat and floor
+FACE_LOOKS = (
+    {},
+    {"skin": (130, 85, 60), "hair": (25, 20, 20), "backdrop": (215, 205, 175)},
+    {"skin": (230, 190, 165), "hair": (170, 120, 60), "shirt": (70, 130, 90)},
+)
 NUM_FRAMES, TRAIL_FRAMES, FRAME_MS = 24, 8, 110
+MANY_POINTS = 40  # so many get smaller dots
 WIDTH = 720  # of a picture, in pixels
 # The pictures are in the repository. Without keyframes, a frame stores only what has changed.
 WEBP_OPTIONS = {"quality": 45, "kmax": 0}
@@ -82,6 +97,10 @@ def generate_clip(generator: str, number: int, side: int, model: zoo.Model) -> A
             (7, number), (side, side), 3 * NUM_FRAMES, (length, length), (1, 1), None, coat, floor
         )
         return np.stack([scene.render(3 * t).image for t in range(NUM_FRAMES)])
+    if generator == FACES:
+        return np.stack(list(iter_talking_face(side, NUM_FRAMES, **FACE_LOOKS[number % 3])))
+    if generator == CATS:
+        return np.stack([draw_cat(number, side, t / NUM_FRAMES) for t in range(NUM_FRAMES)])
     if generator == WALKERS:
         return draw_walker(number, (3 * side // 2, side), NUM_FRAMES)
     if generator in ("figures", GESTURES):
@@ -100,7 +119,8 @@ def draw_poses(images: Sequence[Image.Image], xy: Array, edges: Edges) -> list[I
     """Return T images with the poses (T, K, 2) and their trails."""
     panels = [Panel(image) for image in images]
     for t, panel in enumerate(panels):
-        panel.pose(xy[max(t + 1 - TRAIL_FRAMES, 0) : t + 1], edges, radius=3.5)
+        radius = 3.5 if xy.shape[1] < MANY_POINTS else 1.6
+        panel.pose(xy[max(t + 1 - TRAIL_FRAMES, 0) : t + 1], edges, radius)
     return [panel.finish() for panel in panels]
 
 
@@ -112,7 +132,8 @@ def show_poses(model: zoo.Model, generator: str) -> Picture:
     columns = [
         draw_poses([*map(Image.fromarray, frames)], xy, edges) for frames, xy in zip(clips, poses)
     ]
-    caption = f"The model's points and their trails, in three clips of generated {generator}."
+    subjects = generator if generator in (FACES, CATS) else f"generated {generator}"
+    caption = f"The model's points and their trails, in three clips of {subjects}."
     return Picture(join(columns), caption)
 
 
@@ -168,9 +189,7 @@ def show_portrait(model: zoo.Model) -> Picture:
         ("picture", "driving clip", "result"), animate_drawing(model, WIDTH // 3, NUM_FRAMES)
     )
     frames = join([[*titled([*map(Image.fromarray, each)], title)] for title, each in columns])
-    return Picture(
-        frames, "A drawn portrait takes over the lips, eyelids and head of a drawn clip."
-    )
+    return Picture(frames, "A drawn portrait follows the lips and the head of a drawn clip.")
 
 
 def to_images(frames: torch.Tensor, side: int) -> list[Image.Image]:
@@ -197,8 +216,10 @@ def join(columns: Sequence[Sequence[Image.Image]]) -> list[Image.Image]:
 @torch.no_grad()
 def draw_picture(model: zoo.Model, generator: str) -> Picture:
     """Return the picture that suits a model and its generator."""
-    if generator == FACES:
+    if generator == FACES and model.task != "keypoint-detection":
         return show_portrait(model)
+    if generator in (FACES, CATS):
+        return show_poses(model, generator)
     if generator == WALKERS:
         return show_forecast(model)
     if model.keypoints["semantics"] == "annotated" and not finds_subject(model):
